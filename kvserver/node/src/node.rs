@@ -77,11 +77,13 @@ impl ServerThread {
     pub fn start(settings: Settings) -> Result<ServerThread, StartError> {
         // Validate the settings before anything is written.
         settings.check()?;
+
         let (handle, requests) = mpsc::unbounded_channel();
         let (added_sockets, sockets) = AddedSockets::channel();
         let (etcd, etcd_sockets) = AddedSockets::channel();
         let (stop, stopped) = oneshot::channel();
         let (startup_sender, startup_receiver) = std::sync::mpsc::channel();
+
         let name = settings.me.to_string();
         let metrics = Arc::<Metrics>::default();
         let thread_metrics = metrics.clone();
@@ -98,6 +100,7 @@ impl ServerThread {
         let thread = thread.map_err(|error| {
             StartError::Other(format!("cannot start the server's thread: {error}"))
         })?;
+
         match startup_receiver.recv() {
             Ok(Ok(address)) => Ok(ServerThread {
                 handle: Handle(handle),

@@ -93,13 +93,16 @@ fn make_folder(data: &Path) -> io::Result<()> {
 #[cfg(unix)]
 fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
     use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+
     if data.exists() {
         return Ok(());
     }
+
     let parent =
         data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     make_folder_with_mode(parent, 0o777)?;
     fs::DirBuilder::new().mode(mode).create(data)?;
+
     let owner = parent.metadata()?;
     if data.metadata()?.uid() == owner.uid() {
         Ok(())

@@ -28,7 +28,9 @@ pub(crate) fn main(
         identity::create(&settings)?;
         settings = load()?;
     }
+
     identity::Certificates::new(&settings).map_or(Ok(()), identity::Certificates::start_renewal)?;
+
     if settings.has_identity() {
         // This is how `kv` finds the server on its machine. It is only a convenience.
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
@@ -37,8 +39,10 @@ pub(crate) fn main(
             format!("{address}\n"),
         );
     }
+
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     let mut log = log::start(&plan.log)?;
+
     let result = serve(plan, until_stdin_closes);
     result.inspect_err(|error| log.log_failure(error))
 }
@@ -46,12 +50,14 @@ pub(crate) fn main(
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let (connections, file_limit_warning) = system::reserve_connections(plan.limits.connections);
     plan.limits.connections = connections;
+
     for warning in plan.warnings.iter().chain(&file_limit_warning) {
         tracing::warn!("{warning}");
     }
     if let Some(name) = &plan.alias {
         tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
     }
+
     let (sender, events) = mpsc::channel();
     let signal_sender = sender.clone();
     // If the receiver is gone, the program is already exiting.
@@ -64,23 +70,28 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
             stdin_sender.send(Event::Shutdown)
         });
     }
+
     // Open the sockets first, so nothing is written to disk if a port is in use.
     let Some(mut listeners) = open(&plan, &sender, &events)? else { return Ok(()) };
+
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
     let container_warning = http.and_then(|server| system::container_warning(server.address()));
     if let Some(warning) = &container_warning {
         tracing::warn!("{warning}");
     }
+
     let Plan { server: mut settings, http_addresses, tls, sockets, .. } = plan;
     let me = settings.me;
     let data = settings.data.display().to_string();
     settings.listen = listeners.cluster.to_string();
     let node = ServerThread::start(settings)
         .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
+
     let dns_watcher =
         sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
     dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+
     if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {
         let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
         let (address, socket) =
@@ -91,6 +102,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
             setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
         dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     }
+
     let handle = node.handle();
     let sessions: Sessions = Arc::new(move |client: Client| {
         let handle = handle.clone();
@@ -103,6 +115,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let server = sessions(Client::SERVER);
     let sessions = Some(sessions);
     let backend = Backend { node: server, sessions, metrics: node.metrics(), http_addresses, tls };
+
     for server in listeners.http_servers() {
         server.set_backend(backend.clone());
     }
@@ -115,10 +128,12 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         listeners.describe_addresses()
     );
     notify(true);
+
     while matches!(events.recv_timeout(Duration::from_millis(100)), Err(RecvTimeoutError::Timeout))
         && !node.has_stopped()
     {}
     notify(false);
+
     thread::spawn(move || {
         // A second signal cuts the wait short.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
@@ -129,6 +144,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         log::error(&message);
         std::process::exit(1)
     });
+
     // The port closes once the server has dropped its copy of the socket, too.
     drop(listeners.etcd.take());
     for server in listeners.http.into_iter().chain(listeners.health) {

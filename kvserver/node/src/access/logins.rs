@@ -84,6 +84,7 @@ impl Claim {
                 user: auth.users.get(name).cloned(),
             }
         };
+
         let colons = login_text
             .match_indices(':')
             .map(|(colon, _)| colon)
@@ -172,10 +173,12 @@ impl Logins {
             .map(|user| user.password.clone().ok_or(AuthError::NoPassword))
             .transpose()?;
         let stored_hash = stored_hash.map(|Secret(hash)| hash);
+
         let attempts = self.attempts((address, user.is_some().then(|| name.clone())));
         let fingerprint =
             HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
         let is_repeated = || attempts.wrong_passwords.borrow().contains(&fingerprint);
+
         let attempt_guard = if is_repeated() {
             None
         } else {
@@ -190,6 +193,7 @@ impl Logins {
             sleep(INITIAL_BACKOFF).await;
             return Err(AuthError::LoginFailed);
         };
+
         let previous = attempts.failures.get();
         let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
         if let Some(doublings) = count.checked_sub(FAILURES_BEFORE_BACKOFF + 1) {
@@ -198,6 +202,7 @@ impl Logins {
             )
             .await;
         }
+
         // The failure is counted first, because the client may hang up instead of waiting for it.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
         if attempts.verified_password.get() != Some(fingerprint) {
@@ -218,6 +223,8 @@ impl Logins {
             }
             attempts.verified_password.set(Some(fingerprint));
         }
+
+        // The password is correct, so undo the failure that was counted in advance.
         attempts.failures.set(previous);
         Ok(Caller::User {
             name: name.clone(),
@@ -230,6 +237,7 @@ impl Logins {
         if by_source.len() == by_source.capacity() && !by_source.contains_key(&source) {
             by_source.retain(|_, attempts| attempts.last_use.get().elapsed() < ATTEMPT_TTL);
         }
+
         let now = Instant::now();
         let attempts = by_source.entry(source).or_insert_with(|| {
             Rc::new(Attempts {

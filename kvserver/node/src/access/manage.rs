@@ -35,6 +35,7 @@ impl Session {
             self.catch_up().await?;
         }
         let caller = self.authorize(requirement).await?;
+
         if let AuthRequest::AddUser(name, _)
         | AuthRequest::Change(
             AuthChange::AddUser { user: name, .. } | AuthChange::AddRole { role: name },
@@ -42,6 +43,7 @@ impl Session {
         {
             check_name(name)?;
         }
+
         let change = match request {
             AuthRequest::WhoAmI => {
                 return Ok(AuthResponse::Caller(
@@ -81,6 +83,7 @@ impl Session {
             }
             AuthRequest::Change(change) => change,
         };
+
         let action = audit::describe_change(&change);
         let request = self.node.router.execute_as(&caller, Command::Auth(change));
         let result = self.normalize_auth_error(

@@ -91,6 +91,7 @@ impl NodeRpc for Session {
                 .guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call)))
                 .await;
         }
+
         let caller = self.authorize_write(requirement).await?;
         let action = self.describe_if_audited(|| audit::describe_call(&call));
         let result = match Box::pin(self.node.router.operate_as(&caller, call)).await {
@@ -103,6 +104,7 @@ impl NodeRpc for Session {
             }
             result => result,
         };
+
         if let Some(action) = action {
             audit::record_outcome(
                 &self.client,
@@ -157,6 +159,7 @@ impl NodeRpc for Session {
         if !is_get {
             return self.guard_read(read_access(&prefix_keys), read).await;
         }
+
         // Clients read a single key as the first one with that prefix, so the permission for that
         // key is enough.
         let key = Keys::One(prefix);
@@ -215,6 +218,7 @@ impl NodeRpc for Session {
             }
             (caller, _) => caller?,
         };
+
         let audited_command = self.describe_if_audited(|| Some(command.clone()));
         let action = audited_command.as_ref().map(|command| audit::describe_command(command, None));
         let retry = self.has_unused_credentials(&caller).then(|| command.clone());
@@ -222,6 +226,7 @@ impl NodeRpc for Session {
         let result = self.normalize_auth_error(
             audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await,
         );
+
         if let (Err(NodeError::Auth(_)), Some(command)) = (&result, retry) {
             return self.execute_again(context, command).await;
         }
@@ -240,6 +245,7 @@ impl NodeRpc for Session {
     ) -> StoreResult<Events> {
         let mut caller = self.authorize(read_access(&keys)).await?;
         let from = Some(Box::pin(self.node.router.watch_start(from)).await?);
+
         loop {
             let may_retry = self.has_unused_credentials(&caller);
             let events =
@@ -318,6 +324,7 @@ impl NodeRpc for Session {
             None => format!("add server {server}"),
             Some(old) => format!("replace server {old} with {server}"),
         };
+
         let admission = &self.node.admission;
         match &self.client.channel {
             Channel::ServerCertificate(certificate)
@@ -434,6 +441,7 @@ impl Handlers for Session {
     async fn request(&self, request: Request) -> Response {
         let server = &self.node.router.engine;
         let key = Keys::One(request.call.key().into());
+
         // Only the log can tell whether a write is a retry of one that was allowed.
         let is_get = request.call.is_get();
         let caller = if is_get {
@@ -451,6 +459,7 @@ impl Handlers for Session {
                 return server.deny(&request, Response::Done(outcome));
             }
         };
+
         let action = self.describe_if_audited(|| audit::describe_call(&request.call));
         let response = server.request_as(&caller, request).await;
         match (&response, action) {

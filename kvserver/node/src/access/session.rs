@@ -153,6 +153,7 @@ impl Session {
             // Authentication may have just been enabled through another server.
             let _ = self.refresh().await;
         }
+
         let is_enabled = self.is_auth_enabled();
         let Some(credentials) = client.credentials.as_ref().filter(|_| is_enabled) else {
             return match &client.channel {
@@ -166,9 +167,11 @@ impl Session {
                 Channel::Plain => Ok(Caller::Anonymous),
             };
         };
+
         if let Some(caller) = login.get() {
             return Ok(caller.clone());
         }
+
         let logins = &self.logins;
         let caller = match credentials {
             Credentials::Token(token) => self
@@ -276,10 +279,12 @@ impl Session {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),
             result => result,
         };
+
         self.refresh().await?;
         if self.with_auth(Auth::version) != version {
             caller = self.identify().await;
         }
+
         let deny = |caller: &Caller, error| {
             if self.node.settings.audit {
                 audit::record_denial(&self.client, caller, requirement, error);

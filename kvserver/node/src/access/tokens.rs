@@ -41,6 +41,7 @@ impl Tokens {
         now: Duration,
     ) -> Result<Caller, AuthError> {
         let is_recent = |last_use: Duration| now.saturating_sub(last_use) < IDLE_TIMEOUT;
+        // A new key invalidates every token, including those that are cached.
         if self.key != auth.token_key {
             *self = Tokens { key: auth.token_key.clone(), ..Tokens::default() };
         }
@@ -48,12 +49,14 @@ impl Tokens {
             self.in_use.retain(|_, (_, last_use)| is_recent(*last_use));
             self.last_cleanup = now;
         }
+
         if let Some((caller, last_use)) =
             self.in_use.get_mut(token).filter(|(_, last_use)| is_recent(*last_use))
         {
             *last_use = now;
             return Ok(caller.clone());
         }
+
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let mac_and_claims = bytes.split_first_chunk();
         let mac_and_claims = mac_and_claims.filter(|(mac, claims)| {
@@ -63,6 +66,7 @@ impl Tokens {
             mac_and_claims.and_then(|(_, claims)| decode(claims).ok());
         let (caller, _) =
             claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
+
         self.in_use.insert(token.to_owned(), (caller.clone(), now));
         Ok(caller)
     }

@@ -48,6 +48,7 @@ impl Health {
         let space = wal.space();
         let is_leader = state.role == Role::Leader;
         let members = raft.members();
+
         let member = |server: Server| {
             let is_self = server == self.peers.me;
             let matched = if is_self {
@@ -66,6 +67,7 @@ impl Health {
                 refused: self.peers.refusals.borrow().get(&server).cloned(),
             }
         };
+
         let keys = server.with_data(|machine| machine.count());
         NodeStatus {
             cluster: address_book.cluster.clone(),
@@ -105,6 +107,7 @@ impl Health {
             check("log", self.lag_problem()),
             check("disk", self.disk_problem()),
         ];
+
         checks.extend(self.check_certificate());
         if self.issuer.is_rotating() && self.peers.raft.state().role == Role::Leader {
             let problem = "the CA is being replaced, and the old one is still trusted. Give all \
@@ -119,6 +122,7 @@ impl Health {
         let mut failure_counts = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
+
             let checks =
                 self.checks().into_iter().filter_map(|check| Some((check.name, check.problem?)));
             let problems: BTreeMap<String, String> = checks.collect();
@@ -157,6 +161,7 @@ impl Health {
         if raft.state().leader_id.is_some() || address_book.stage() != Stage::Member {
             return None;
         }
+
         let members = raft.members();
         let refusals = self.peers.refusals.borrow();
         let is_responsive = |voter: &Server| {
@@ -167,6 +172,7 @@ impl Health {
             .copied()
             .filter(|peer| refusals.contains_key(peer) || !is_responsive(peer))
             .collect();
+
         let mut message = "there is no leader".to_owned();
         for (peer, refusal) in missing.iter().filter_map(|peer| Some((peer, refusals.get(peer)?))) {
             message += &format!(
@@ -221,6 +227,7 @@ impl Health {
         } else {
             ("this server's certificate", expiry.certificate)
         };
+
         let remaining =
             expires_at.duration_since(UNIX_EPOCH + labrpc::system::unix_time()).unwrap_or_default();
         let problem = if remaining.is_zero() {

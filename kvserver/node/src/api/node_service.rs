@@ -105,6 +105,7 @@ impl NodeRpc for NodeService {
         let read_local = |machine: &dyn DataView, read_info| {
             pairs(machine, &prefix, after.as_deref(), limit, read_info)
         };
+
         // With the lab service, the leader serves the read. That service stores only text, and its
         // leader may be running an earlier version.
         let read_remote = async |peer: &Peer| {
@@ -118,6 +119,7 @@ impl NodeRpc for NodeService {
             );
             Ok(page.await?.map(Pairs::from))
         };
+
         self.router.route_read(consistency, read_local, read_remote).await
     }
 
@@ -134,6 +136,7 @@ impl NodeRpc for NodeService {
         if store.with_store(Store::revision) < revision {
             self.router.caught_up_store().await?;
         }
+
         let read_info = ReadInfo {
             consistency: Consistency::Strong,
             index: self.router.engine.applied_index(),

@@ -38,6 +38,7 @@ impl Issuer {
                 self.settings.me
             ))
         })?;
+
         let authority = files.authority().map_err(|error| unavailable_error(&error.to_string()))?;
         let key = authority.shareable_key().ok_or_else(|| {
             unavailable_error(
@@ -67,6 +68,7 @@ impl Issuer {
         let authority = self.shared_authority()?.0.anchor().map_err(invalid)?;
         let token = JoinToken { secret: Secret(random_bytes()), authority };
         let now = unix_time().as_secs();
+
         self.update_latest(|announcements| {
             self.check_not_rotating()?;
             announcements
@@ -89,6 +91,7 @@ impl Issuer {
         // Read the files first, so that a failure does not use up the token.
         let (authority, authority_key) = self.shared_authority()?;
         let authority = authority.certificate_pem();
+
         let hash = fingerprint(&request.secret);
         let attempt = fingerprint(&request.attempt);
         let redeem = |announcements: &mut Announcements| {
@@ -107,6 +110,7 @@ impl Issuer {
                     .next_id(self.peers.admission.address_book.servers())
                     .map_err(invalid),
             };
+
             let invitation = announcements
                 .invitations
                 .get_mut(&hash)
@@ -122,6 +126,7 @@ impl Issuer {
                 None => Ok(invitation.used.insert((next_id?, attempt.clone())).0),
             }
         };
+
         let server = self.update_latest(redeem).await?;
         Ok(Enrollment { cluster: self.settings.cluster.clone(), server, authority, authority_key })
     }

@@ -107,6 +107,7 @@ impl Issuer {
                 _ => self.finish_rotation(&members, &responsive).await?,
             }
         }
+
         if let Some(state) = self.rotation_state() {
             status.steps = members.iter().map(|member| (*member, state.step(*member))).collect();
             status.certificate = state.certificate;
@@ -150,6 +151,7 @@ impl Issuer {
                 return Ok(());
             }
         }
+
         for server in responsive {
             let blocker = match self.peers.get(*server) {
                 Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
@@ -167,6 +169,7 @@ impl Issuer {
                 )));
             }
         }
+
         let authority = Authority::generate(current_year()).map_err(invalid)?;
         let rotation = Rotation {
             cluster: self.peers.admission.address_book.cluster.clone(),
@@ -174,6 +177,7 @@ impl Issuer {
             target: Step::TrustsBoth,
             steps: members.iter().map(|member| (*member, Step::NotStarted)).collect(),
         };
+
         let replace = |state: &mut Option<Rotation>| {
             let is_first = state.as_ref().filter(|state| state.cluster == rotation.cluster)
                 == current.as_ref();
@@ -182,6 +186,7 @@ impl Issuer {
             }
             Ok::<_, NodeError>(is_first)
         };
+
         // The key is stored only now, so that a rotation that fails to start leaves nothing behind.
         if self.router.update_metadata(replace).await? {
             self.advance_files(authority, Step::TrustsBoth).await?;
@@ -197,6 +202,7 @@ impl Issuer {
         let state = self.latest_rotation().await?.ok_or_else(|| {
             invalid("cannot finish: the CA is not being replaced. Run `kv cluster rotate-ca` first")
         })?;
+
         let target = match state.target {
             Step::NotStarted | Step::TrustsBoth => {
                 let missing = state.lagging_servers(members, Step::TrustsBoth);
@@ -223,6 +229,7 @@ impl Issuer {
             }
             Step::Switched | Step::Finished => return Ok(()),
         };
+
         self.update_rotation(&state, |state| state.target = state.target.max(target)).await
     }
 
@@ -234,6 +241,7 @@ impl Issuer {
         {
             return Some(authority);
         }
+
         let requests = self.peers.raft.members().all().into_iter().map(async |member| {
             let response = timeout(
                 RESPONSE_TIMEOUT,
@@ -293,6 +301,7 @@ impl Issuer {
         if !authority.is_generated() || authority.has_issued(&files.files.certificate) {
             return Ok(());
         }
+
         let refusing_servers: Vec<Server> = self.peers.refusals.borrow().keys().copied().collect();
         let certificates = join_all(
             refusing_servers.iter().map(|server| self.peers.admission.fetch_certificate(*server)),

@@ -121,6 +121,7 @@ async fn read_change(
             requests.single_message().await?
         };
     }
+
     Ok(AuthRequest::Change(match method {
         "AuthEnable" => return Ok(AuthRequest::Enable),
         "AuthDisable" => AuthChange::Disable,

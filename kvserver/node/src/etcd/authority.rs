@@ -108,6 +108,7 @@ fn decode_integer(bytes: &mut [u8], prefix_bits: u32) -> Option<(usize, &mut [u8
     let (first, mut rest) = bytes.split_first_mut()?;
     let max_prefix_value = (1 << prefix_bits) - 1;
     let mut number = usize::from(*first) & max_prefix_value;
+
     if number == max_prefix_value {
         for shift in (0..28).step_by(7) {
             let (next, tail) = rest.split_first_mut()?;
@@ -142,6 +143,7 @@ fn repair_headers(mut headers: &mut [u8]) -> Option<()> {
         };
         let (name_index, rest) = decode_integer(headers, prefix_bits)?;
         headers = rest;
+
         // The other representations carry no literal value: either the value is in the table, or
         // this is a table size update.
         if prefix_bits == 6 || prefix_bits == 4 {
@@ -203,12 +205,14 @@ impl<S> AuthorityRepair<S> {
                     (self.passthrough - skipped, self.checked_end + skipped);
                 continue;
             }
+
             let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else {
                 return;
             };
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             let frame_type = head[3];
             let flags = head[4];
+
             if frame_type == HEADERS && length <= MAX_FRAME_BYTES {
                 let Some(headers) = rest.get_mut(..length) else { return };
                 let offset =
@@ -244,6 +248,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for AuthorityRepair<S> {
             this.buffer.copy_within(this.checked_end..this.read_end, 0);
             (this.returned_end, this.checked_end, this.read_end) =
                 (0, 0, this.read_end - this.checked_end);
+
             let mut unfilled = ReadBuf::new(&mut this.buffer[this.read_end..]);
             ready!(Pin::new(&mut this.stream).poll_read(context, &mut unfilled))?;
             let count = unfilled.filled().len();
@@ -255,6 +260,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for AuthorityRepair<S> {
             }
             this.check_frames();
         }
+
         let length = buffer.remaining().min(this.checked_end - this.returned_end);
         buffer.put_slice(&this.buffer[this.returned_end..this.returned_end + length]);
         this.returned_end += length;

@@ -74,6 +74,7 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
         _ => Field::Key,
     };
     let is_descending = range.sort_order == 2;
+
     Ok(Read {
         keys: required_keys(&range.key, &range.range_end)?,
         revision: Some(range.revision).filter(|revision| *revision > 0),
@@ -98,6 +99,7 @@ impl ToOperation for PutRequest {
         if self.ignore_lease && self.lease != 0 {
             return Err(Status::invalid("etcdserver: lease is provided"));
         }
+
         Ok(Operation::Put(Put {
             key: (&self.key).into(),
             value: (!self.ignore_value).then(|| (&self.value).into()),

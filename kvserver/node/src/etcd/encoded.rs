@@ -57,10 +57,12 @@ impl EventCache {
         if let Some(cached) = cache.get(&key) {
             return cached.clone();
         }
+
         let event = convert::event(event, with_previous);
         let mut bytes = BytesMut::with_capacity(message::encoded_len(EVENTS_FIELD, &event));
         message::encode(EVENTS_FIELD, &event, &mut bytes);
         let encoded = Arc::new(EncodedEvent { event, bytes: bytes.freeze() });
+
         if encoded.length() <= MAX_CACHED_BYTES {
             cache.insert(key, encoded.clone());
             if cache.len() > MAX_CACHED_EVENTS {
@@ -171,6 +173,7 @@ fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
         }
         buffer.push(number as u8);
     }
+
     let encode_field =
         |buffer: &mut Vec<u8>, encode_field: u8, wire_type: WireType, number: u64, bytes: &[u8]| {
             if number != 0 {
@@ -179,6 +182,7 @@ fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
                 buffer.extend_from_slice(bytes);
             }
         };
+
     // The key is never empty, so neither is the pair.
     encode_field(buffer, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
     encode_field(buffer, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);

@@ -45,6 +45,7 @@ impl Body {
         else {
             return Ok(None);
         };
+
         let length = u32::from_be_bytes(length) as usize;
         if length > MAX_MESSAGE_BYTES {
             let message = format!(
@@ -55,6 +56,7 @@ impl Body {
         if rest.len() < length {
             return Ok(None);
         }
+
         self.buffer.advance(PREFIX_BYTES);
         let message = self.buffer.split_to(length).freeze();
         match flag {
@@ -72,12 +74,14 @@ fn malformed_error(cause: impl std::fmt::Display) -> Status {
 
 fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     let mut message = Vec::new();
+    // One byte beyond the limit is enough to detect a message that is too large.
     let result = MultiGzDecoder::new(compressed)
         .take(MAX_MESSAGE_BYTES as u64 + 1)
         .read_to_end(&mut message);
     result.map_err(|error| {
         malformed_error(format!("failed to decompress the received message: {error}"))
     })?;
+
     if message.len() > MAX_MESSAGE_BYTES {
         let message = format!(
             "grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}"
@@ -96,6 +100,7 @@ impl RequestStream for Body {
                     malformed_error(format!("error unmarshalling request: {error}"))
                 });
             }
+
             let chunk = match self.stream.data().await {
                 Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
                 None if self.buffer.is_empty() => return Ok(None),
@@ -105,6 +110,7 @@ impl RequestStream for Body {
                 .flow_control()
                 .release_capacity(chunk.len())
                 .map_err(|_| Status::disconnected())?;
+
             if self.buffer.is_empty() {
                 // Usually a message arrives in one piece and need not be copied.
                 self.buffer = chunk.into();

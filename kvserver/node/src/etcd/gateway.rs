@@ -47,6 +47,7 @@ pub(crate) async fn serve(
         let ctx = ctx.clone();
         async move { Ok::<_, Infallible>(handle(ctx, request).await) }
     });
+
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -81,6 +82,7 @@ async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Bo
     if ctx.session.lacks_certificate() && path != "/version" {
         ctx.authorize(Requirement::Login).await?;
     }
+
     let (content_type, (status, body)) = match path {
         "/version" => (
             JSON,
@@ -114,6 +116,7 @@ where
         let response = get(&ctx, path, request.uri().query().unwrap_or_default()).await;
         return response.unwrap_or_else(|error| error_response(&error));
     }
+
     let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
         return error_response(&Status::new(Code::NotFound, "Not Found"));
     };
@@ -123,6 +126,7 @@ where
             "requests from web pages are not accepted here; use the server's native HTTP API";
         return error_response(&Status::new(Code::PermissionDenied, message));
     }
+
     let needs_leader =
         request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
     let timeout = match methods::parse_timeout(request.headers()) {
@@ -135,6 +139,7 @@ where
             return error_response(&Status::invalid(format!("cannot read the body: {error}")));
         }
     };
+
     let call = Call { method, needs_leader, timeout };
     if methods::is_streaming(method) {
         return stream(ctx, call, body).await;
@@ -152,6 +157,7 @@ async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respons
     // etcd reports an undecodable request before the method starts to stream.
     let decode_error_code =
         if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
+
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
         let mut responses = LineStream(sender);
@@ -161,6 +167,7 @@ async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respons
             let _ = responses.0.send(Err(error)).await;
         }
     });
+
     let first = receiver.next().await;
     let status = match &first {
         Some(Err(error)) if error.code == Code::InvalidArgument => {
@@ -169,6 +176,7 @@ async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respons
         Some(Err(error)) => error.code.http_status(),
         _ => StatusCode::OK,
     };
+
     let frames = futures::stream::iter(first).chain(receiver).map(|line| {
         let line = line.unwrap_or_else(|error| {
             let status = error.code.http_status();
@@ -183,6 +191,7 @@ async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respons
         });
         Ok(Frame::data(line))
     });
+
     let mut response = Response::new(BodyExt::boxed(StreamBody::new(frames)));
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", JSON);

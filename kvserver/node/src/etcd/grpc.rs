@@ -69,6 +69,7 @@ pub(crate) async fn serve(
         .handshake(stream)
         .await
         .map_err(io::Error::other)?;
+
     let mut shutdown = pin!(ctx.wait_for_shutdown().fuse());
     loop {
         let accepted = tokio::select! {
@@ -81,6 +82,7 @@ pub(crate) async fn serve(
                 continue;
             }
         };
+
         let Some(accepted) = accepted else { return Ok(()) };
         let (request, respond) = accepted.map_err(io::Error::other)?;
         // Boxed, because spawning and finishing a task copy its future several times.
@@ -91,6 +93,7 @@ pub(crate) async fn serve(
 async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
+
     let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     let Some(subtype) = content_type.and_then(|name| name.strip_prefix(b"application/grpc")) else {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
@@ -101,12 +104,14 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
         .await;
         return;
     };
+
     if !matches!(subtype.strip_prefix(b"+proto").unwrap_or(subtype), [] | [b';', ..]) {
         return responses.reject(StatusCode::UNSUPPORTED_MEDIA_TYPE);
     }
     if head.method != Method::POST {
         return responses.reject(StatusCode::METHOD_NOT_ALLOWED);
     }
+
     let ctx = ctx.for_request(&head.headers);
     let result = async {
         let call = Call {
@@ -141,6 +146,7 @@ async fn respond_with(
     let (head, mut body) = response.into_parts();
     let mut stream =
         respond.send_response(Response::from_parts(head, ()), false).map_err(disconnected_error)?;
+
     loop {
         let frame = tokio::select! {
             frame = body.frame() => frame,
@@ -201,9 +207,12 @@ impl Reply {
                 trailers.insert("grpc-message", encode_header_value(&text));
             }
         }
+
         if let Some(stream) = &mut self.stream {
             return stream.send_trailers(trailers);
         }
+
+        // No headers have been sent yet, so the status goes in them: a trailers-only response.
         let mut response = Response::new(());
         *response.headers_mut() = trailers;
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
@@ -215,6 +224,7 @@ impl Reply {
 /// Percent-encodes text for a gRPC header.
 fn encode_header_value(text: &str) -> HeaderValue {
     const ESCAPED: AsciiSet = CONTROLS.add(b'%');
+
     let escaped = utf8_percent_encode(text, &ESCAPED).to_string();
     HeaderValue::from_str(&escaped).unwrap_or(HeaderValue::from_static(""))
 }
@@ -232,11 +242,13 @@ impl Reply {
                 labrpc::system::run_blocking(move || encode_frames(responses.as_ref(), length));
             encoding.await.map_err(|error| Status::new(Code::Unknown, error.to_string()))?
         };
+
         if let Some(stream) = &mut self.stream {
             // The first message is queued immediately. Later messages wait until the caller has
             // received the previous ones.
             return send(stream, bytes).await;
         }
+
         let mut response = Response::new(());
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
         let mut stream = self.respond.send_response(response, false).map_err(disconnected_error)?;

@@ -35,6 +35,7 @@ impl ServerContext {
         } else {
             self.problem("linearizable_read").await
         };
+
         let status =
             if problem.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         (
@@ -61,6 +62,7 @@ impl ServerContext {
             None => checks
                 .retain(|check| query_values(query, "exclude").all(|excluded| excluded != *check)),
         }
+
         let mut lines = String::new();
         let mut has_failed = false;
         for check in checks {
@@ -70,6 +72,7 @@ impl ServerContext {
                 format!("[-]{check} failed: {error}\n")
             });
         }
+
         Some(match query_values(query, "verbose").next() {
             _ if has_failed => (StatusCode::SERVICE_UNAVAILABLE, lines + "\n"),
             Some(_) => (StatusCode::OK, lines + "ok\n"),

@@ -38,12 +38,14 @@ impl ServerContext {
             read_all.order.is_none() && bounds == [(None, None); 2] && !read_all.only_count;
         let max_pairs = read_all.limit.unwrap_or(u64::MAX);
         let limit = if is_batched { Some(max_pairs.min(READ_BATCH)) } else { read_all.limit };
+
         let answer = self.find(Read { limit, ..read_all.clone() }, range.serializable).await?;
         let revision = read_all.revision.unwrap_or(answer.revision);
         let header = self.header(answer.revision);
         let Done::Read(ReadResult { mut pairs, mut more, count }) = answer.done else {
             return Ok(EncodedRange::default());
         };
+
         let total = max_pairs.min(count) as usize;
         while is_batched && pairs.len() < total {
             tokio::task::yield_now().await;
@@ -60,6 +62,7 @@ impl ServerContext {
             }
             pairs.append(&mut batch);
         }
+
         if is_batched {
             more = pairs.len() < count as usize;
         }

@@ -74,6 +74,7 @@ impl ServerContext {
     ) -> Result<LeaseTimeToLiveResponse, Status> {
         let remaining = self.session.clone().remaining(context(), request.ID).await?;
         let (TTL, grantedTTL) = remaining.unwrap_or((-1, 0));
+
         let keys = if request.keys && remaining.is_some() {
             // This server may lag behind the leader.
             self.catch_up().await?;
@@ -86,6 +87,7 @@ impl ServerContext {
         } else {
             Vec::new()
         };
+
         Ok(LeaseTimeToLiveResponse {
             header: self.current_header(),
             ID: request.ID,
@@ -121,6 +123,7 @@ pub(crate) async fn keep_alive(
                 Some(Ok(None)) | None => break,
             }
         }
+
         // Read the header before the renewal: the lease still exists at this revision, so it can
         // only expire at a later one.
         let header = ctx.current_header();
@@ -129,6 +132,7 @@ pub(crate) async fn keep_alive(
             NodeError::NoLeader => Status::no_leader(),
             error => error.into(),
         })?;
+
         let to_response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
         responses.send_all(leases.into_iter().zip(seconds).map(to_response).collect()).await?;
         // The renewals before an unreadable message still count.

@@ -110,6 +110,7 @@ impl ServerContext {
         let key = Bytes::from(
             [name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat(),
         );
+
         let put = Put {
             key: (&key).into(),
             value: Some(value.into()),
@@ -121,6 +122,7 @@ impl ServerContext {
             success: vec![Operation::Put(put)],
             failure: vec![Operation::Read(Read::of(Keys::One((&key).into())))],
         };
+
         let answer = self.perform(Operation::Txn(txn)).await?;
         let revision = answer.revision;
         let Done::Txn(is_new, answers) = answer.done else { return Err(expired_error()) };
@@ -144,6 +146,7 @@ impl ServerContext {
                     Err(expired_error())
                 };
             }
+
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
             let replica = self.replica()?;
@@ -186,9 +189,12 @@ impl ServerContext {
             rev: position.created,
             lease: position.lease,
         };
+
         if !position.delete_on_drop {
+            // The key already existed, so `enqueue` has not stored the value.
             self.update_candidate(&leader, &value).await?;
         }
+
         self.wait_for(&leader.name, &mut position).await?;
         position.delete_on_drop = false;
         Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
@@ -255,6 +261,7 @@ impl ServerContext {
                     .await?;
                 last_sent = leader;
             }
+
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(queue_keys(&name), revision + 1).for_caller(caller);
             let replica = self.replica()?;

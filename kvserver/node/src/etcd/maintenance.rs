@@ -30,6 +30,7 @@ impl ServerContext {
         let full_servers = self.session.full_disks().await.into_iter();
         let alarms = full_servers.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
         let bytes = self.with_store(Store::bytes)? as i64;
+
         Ok(StatusResponse {
             header: self.current_header(),
             version: VERSION.to_owned(),
@@ -54,6 +55,7 @@ impl ServerContext {
                  nearly full",
             ));
         }
+
         let wants_disk_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
         let full_servers =
             if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
@@ -93,6 +95,7 @@ impl ServerContext {
             }
             revision => revision,
         };
+
         let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;
         let hash = hash.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
         let compact_revision = if compacted > 0 { compacted } else { -1 };
@@ -115,6 +118,7 @@ impl ServerContext {
         {
             return Err(bad_transferee_error());
         }
+
         // Any server forwards the request to the leader. etcd's tools send it to the leader anyway.
         self.session.clone().transfer(context(), Some(server)).await?;
         Ok(MoveLeaderResponse { header: self.current_header() })

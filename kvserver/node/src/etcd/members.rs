@@ -57,10 +57,12 @@ impl ServerContext {
         if request.linearizable {
             self.catch_up().await?;
         }
+
         let client_urls = self.session.client_urls().await;
         let running_members = self.node_status().await.members;
         let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
         added.retain(|server, _| running_members.iter().all(|member| member.server != *server));
+
         let running_members = running_members.into_iter().map(|member| Member {
             ID: member.server.0.into(),
             name: member.server.to_string(),
@@ -138,10 +140,12 @@ impl ServerContext {
                 (None, Some(added)) => added.urls = urls,
                 (None, None) => return Err(not_found()),
             }
+
             let mut others = announcements.clone();
             others.added.remove(&server);
             check_urls(&request.peerURLs, Some(server), &running_members, &others)
         };
+
         self.update_announcements(update).await?;
         Ok(self.members_after_change().await)
     }
@@ -157,6 +161,7 @@ impl ServerContext {
         {
             return Err(not_found());
         }
+
         if server == self.me {
             // Listed first, because a removed server no longer receives the log, and would wait for
             // it in vain.
@@ -166,6 +171,7 @@ impl ServerContext {
             self.session.clone().leave(context(), server).await?;
             return Ok(response);
         }
+
         self.session.clone().leave(context(), server).await?;
         Ok(self.members_after_change().await)
     }
@@ -176,6 +182,7 @@ impl ServerContext {
     ) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
         let (running_members, announcements) = self.current_members().await?;
+
         let promotion_error = |requirement| {
             Status::new(
                 Code::FailedPrecondition,
@@ -192,6 +199,7 @@ impl ServerContext {
             }
             None => return Err(not_found()),
         }
+
         match self.session.clone().join(context(), server, None, None).await {
             Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync_error()),
             result => result?,

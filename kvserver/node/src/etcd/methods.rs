@@ -34,6 +34,7 @@ pub(crate) struct Call<'a> {
 /// Reads the header `grpc-timeout`: up to eight digits and a unit.
 pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
+
     let Some(header) = headers.get(TIMEOUT_HEADER) else { return Ok(None) };
     let malformed_error =
         || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
@@ -41,6 +42,7 @@ pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Sta
     if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
         return Err(malformed_error());
     }
+
     let count = digits.iter().fold(0, |count, digit| 10 * count + u32::from(digit - b'0'));
     let unit = match unit {
         b'H' => Duration::from_secs(3_600),
@@ -100,6 +102,7 @@ async fn dispatch_with_limits(
     if call.needs_leader && ctx.replica()?.raft().state().leader_id.is_none() {
         return Err(Status::no_leader());
     }
+
     // Changes of membership and leadership must not stop halfway.
     let is_limited = || {
         !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader")
@@ -111,6 +114,7 @@ async fn dispatch_with_limits(
             None => pending().await,
         }
     };
+
     // Pinned here, because `select!` would copy it.
     let handler = pin!(dispatch(ctx, call.method, requests, responses));
     tokio::select! {
@@ -130,9 +134,11 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
             _ => pending().await,
         }
     };
+
     // This needs no waker: it is polled before the stream sends or handles anything.
     let has_changed = ctx.session.watch_identity();
     let identity_change = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
+
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
         () = identity_change => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
@@ -152,6 +158,7 @@ async fn leader_lost<M: Machine>(replica: &Replica<M>) {
             moved.await;
         }
     };
+
     loop {
         wait_for_leader(false).await;
         if timeout(LEADER_TIMEOUT, wait_for_leader(true)).await.is_err() {
@@ -242,12 +249,14 @@ async fn dispatch_others(
             audit::record_start(&ctx.session.client, &caller, action);
         }
     }
+
     // Passes the request to a method of the context, by way of `unary` or `unary_uncancellable`.
     macro_rules! call {
         ($run:ident, $method:ident) => {
             $run(requests, responses, async |request| ctx.$method(&request).await).await
         };
     }
+
     match (service, method) {
         ("etcdserverpb.KV", "Compact") => call!(unary, compact),
         ("etcdserverpb.Watch", "Watch") => watch::watch(ctx, requests, responses).await,

@@ -111,6 +111,7 @@ impl EtcdServer {
                 return Ok(());
             }
         }
+
         let ctx = ServerContext { session, shared: self.0 };
         if prefix == PREFACE {
             grpc::serve(AuthorityRepair::new(stream, prefix), ctx).await

@@ -133,6 +133,7 @@ impl From<NodeError> for Status {
 impl From<AuthError> for Status {
     fn from(error: AuthError) -> Status {
         use Code::{FailedPrecondition, InvalidArgument};
+
         let (code, text) = match error {
             AuthError::LoginRequired | AuthError::EmptyUser => {
                 (InvalidArgument, "user name is empty")

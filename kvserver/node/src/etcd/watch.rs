@@ -108,6 +108,7 @@ pub(crate) async fn watch(
         // A caller that has finished sending requests still receives events.
         std::future::pending::<Result<(), Status>>().await
     };
+
     let send_responses = async {
         let mut queued = Vec::new();
         loop {
@@ -119,6 +120,7 @@ pub(crate) async fn watch(
             }
         }
     };
+
     tokio::select! {
         ended = read_requests => ended,
         ended = send_responses => ended,
@@ -140,6 +142,7 @@ async fn send_queued(
                 responses.send_all(std::mem::take(&mut batch)).await?;
                 bytes = 0;
             }
+
             response.watch_id = id;
             if accepts_fragments && length >= MAX_FRAGMENT_BYTES {
                 batch.extend(split_into_fragments(&response));
@@ -165,6 +168,7 @@ impl Stream<'_> {
         if let Some(create) = request.create_request {
             self.create(create).await?;
         }
+
         if let Some(cancel) = request.cancel_request
             && let Some(group) = self.watches.remove(&cancel.watch_id)
         {
@@ -179,6 +183,7 @@ impl Stream<'_> {
             })
             .await;
         }
+
         if request.progress_request.is_some() {
             self.ctx.authorize(Requirement::Login).await?;
             let header = self.ctx.header(self.last_sent_revision().await?);
@@ -207,11 +212,13 @@ impl Stream<'_> {
             // either.
             let _ = self.ctx.catch_up().await;
         }
+
         let mut header = self.ctx.current_header();
         let last_revision = header.as_ref().map_or(0, |header| header.revision);
         let start_key = if create.key.is_empty() { &[0][..] } else { &create.key };
         let end = &create.range_end[..];
         let keys = convert::keys(start_key, end);
+
         let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
         {
             Err(NodeError::Auth(error))
@@ -247,6 +254,7 @@ impl Stream<'_> {
                 return Ok(());
             }
         };
+
         let id = match create.watch_id {
             0 => {
                 while self.watches.contains_key(&self.next_id) {
@@ -257,6 +265,8 @@ impl Stream<'_> {
             }
             id => id,
         };
+
+        // Confirm the watch before it joins a group, so that the confirmation precedes its events.
         self.send(WatchResponse {
             header,
             watch_id: id,
@@ -264,6 +274,7 @@ impl Stream<'_> {
             ..WatchResponse::default()
         })
         .await;
+
         let from =
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
@@ -290,8 +301,10 @@ impl Stream<'_> {
                 return group.clone();
             }
         }
+
         // A set keeps finished tasks until they are collected.
         while self.tasks.try_join_next().is_some() {}
+
         let ids = Rc::new(RefCell::new([id].into()));
         let (requests, receiver) = mpsc::unbounded_channel();
         let group_task = RunningGroup {
@@ -340,6 +353,7 @@ impl RunningGroup {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
         let mut idle_until = Instant::now() + PROGRESS_INTERVAL;
+
         loop {
             tokio::select! {
                 events = watcher.events(&replica) => {
@@ -392,12 +406,15 @@ impl RunningGroup {
         let mut last = 0;
         for event in events {
             let revision = event.revision();
+            // Split only between revisions, so that the events of one revision stay in one
+            // response.
             if bytes >= MAX_RESPONSE_BYTES && revision > last {
                 if !self.send_part(std::mem::take(&mut part)).await {
                     return false;
                 }
                 bytes = 0;
             }
+
             last = revision;
             let event = self.ctx.cache.encode(event, self.create.prev_kv);
             if !self.create.filters.contains(&event.event.r#type) {
@@ -405,6 +422,7 @@ impl RunningGroup {
                 part.push(event);
             }
         }
+
         part.is_empty() || self.send_part(part).await
     }
 
@@ -420,6 +438,7 @@ impl RunningGroup {
             CommandError::Auth(error) => denial_reason(*error),
             error => Status::from(error.clone()).text.into_owned(),
         };
+
         let header = self.ctx.current_header();
         let head = WatchResponse {
             header,
@@ -444,6 +463,7 @@ fn split_into_fragments(
             bytes += event.length();
             bytes <= MAX_FRAGMENT_BYTES
         });
+
         let part;
         (part, rest) = rest.split_at(fitting_events.count().max(1));
         let head = WatchResponse {

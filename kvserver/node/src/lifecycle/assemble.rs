@@ -59,6 +59,7 @@ pub(super) fn assemble(
     let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
     let meter = store.meter.clone();
     let migration_index = store.migration_index.clone();
+
     let caller = Dialer {
         settings: &settings,
         recorder: host.recorder(),
@@ -66,6 +67,7 @@ pub(super) fn assemble(
         refusals: &Refusals::default(),
         metrics: meter.metrics.clone(),
     };
+
     let fileless_snapshot =
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let next_snapshot = NextSnapshot(Rc::new(RefCell::new(snapshot)));
@@ -94,6 +96,7 @@ pub(super) fn assemble(
         issuer: issuer.clone(),
         started_at: Instant::now(),
     });
+
     let snapshot_requested = watch::Sender::new(false);
     let snapshotter = Snapshotter {
         host: host.clone(),
@@ -104,6 +107,7 @@ pub(super) fn assemble(
         fileless_snapshot,
     };
     host.spawn(Box::pin(snapshotter.run()));
+
     let node = NodeService(Rc::new(Components {
         settings,
         admission,
@@ -114,6 +118,7 @@ pub(super) fn assemble(
         health,
         snapshot_requested,
     }));
+
     start_tasks(&*host, &node, &peers);
     let raft = RaftInterceptor::new(engine, host.clone(), peers.clone(), next_snapshot);
     Ok((build_acceptor(host, node, raft), peers))
@@ -143,8 +148,10 @@ fn open_admission(
         starts: earlier_starts.map_err(failed_to("record the server's start"))?,
         last_index,
     };
+
     let disks = Disks::open(&address_book.dir, identity, history)
         .map_err(|error| StartError::Other(error.to_string()))?;
+
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let roster = Roster::open(&address_book.dir).map_err(failed_to("read the data directory"))?;
     if tls.is_some()
@@ -155,6 +162,7 @@ fn open_admission(
         // them.
         roster.report(last_index, address_book.new_servers.clone());
     }
+
     Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster))
 }
 
@@ -172,6 +180,7 @@ fn start_backend(
         settings.raft_config(caller.admission.address_book.initial_members.iter().copied());
     let meter = store.meter.clone();
     let store = Box::new(store);
+
     Ok(match caller.admission.address_book.service {
         Service::Lab => {
             let connections = caller.lab_connections();
@@ -188,9 +197,11 @@ fn start_backend(
                 next_snapshot,
                 recorder,
             };
+
             let connections = caller.store_connections();
             let store =
                 StoreServer::start(host, me, connections, config, store, machine, wal.clone())?;
+
             // A leader's handshake precedes its messages. The disk history in it is as new as the
             // calls.
             let disks = caller.admission.disks.clone();
@@ -214,6 +225,7 @@ fn build_acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterc
         admission: admission.clone(),
         raft: raft.clone(),
     };
+
     Acceptor {
         metrics: engine.meter.metrics.clone(),
         on_disconnect: Box::new(move |server| raft.lost(server)),
@@ -245,6 +257,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     let Components { settings, admission, router, members, migration, issuer, health, .. } = node;
     let engine = &router.engine;
     let address_book = &admission.address_book;
+
     match address_book.stage() {
         Stage::New => host
             .spawn(Box::pin(Bootstrap { settings: settings.clone(), peers: peers.clone() }.run())),
@@ -254,6 +267,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     if address_book.is_joining.get() {
         host.spawn(Box::pin(join(settings.clone(), peers.clone())));
     }
+
     if let Some(size) = settings.size {
         host.spawn(Box::pin(members.clone().replace_absent_members(size)));
     }
@@ -268,6 +282,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     if settings.fsync {
         host.spawn(Box::pin(peers.clone().report_progress(engine.wal.clone())));
     }
+
     host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
     host.spawn(Box::pin(members.clone().watch_space()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));

@@ -36,12 +36,14 @@ pub(super) async fn open(
     peer_service: Option<Service>,
 ) -> Result<OpenedState, StartError> {
     origin::check(dir, settings)?;
+
     let mut wal = dir.open_log(settings)?;
     let saved = wal.load();
     let is_unused = saved == Saved::default();
     // A stored term alone does not determine the service.
     let last_index = saved.log.last_index();
     let has_entries = saved.snap.is_some() || last_index > 0;
+
     if has_entries {
         // A server that has cluster data no longer needs the backup.
         remove_backup(dir).map_err(failed_to("delete the restored backup"))?;
@@ -49,8 +51,10 @@ pub(super) async fn open(
     if has_entries && saved.snap.is_none() {
         require_snapshot(dir, settings.me).map_err(failed_to("start"))?;
     }
+
     let stored_cluster = read_cluster(dir)
         .map_err(failed_to("read the cluster information in the data directory"))?;
+
     // The server may have been started with the full member list before the cluster added it. In
     // that case its data directory is still empty.
     let was_never_added = |(initial_members, _): &(Vec<Server>, Service)| {
@@ -74,6 +78,8 @@ pub(super) async fn open(
     } else {
         None
     };
+
+    // Determine the service.
     let known_service = initial.as_ref().map(|initial| initial.service);
     let known_service = known_service.or(stored_cluster.as_ref().map(|(_, service)| *service));
     let known_service = known_service.or(has_entries.then_some(Service::Lab));
@@ -88,14 +94,17 @@ pub(super) async fn open(
             .map_err(failed_to("record the migration to the store"))?;
     }
     service.check(settings.service)?;
+
     let address_book =
         AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
+
     // To check a trace, the judge needs a file for every snapshot.
     let trailing_entries =
         if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
     let (store, snapshot) =
         replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
             .map_err(failed_to("read the snapshot"))?;
+
     Ok(OpenedState { wal, address_book, store, snapshot, last_index })
 }

@@ -79,12 +79,14 @@ impl Process {
                 self.settings.join.clear();
             }
         }
+
         match self.next_start.take() {
             Some(NextStart::Service(service)) => self.peer_service = Some(service),
             Some(NextStart::Restore) => restore::create_cluster(dir, &self.settings).await?,
             Some(NextStart::Join(addresses)) => self.settings.join = addresses,
             None => {}
         }
+
         loop {
             match open(&self.settings, dir, self.metrics.clone(), self.peer_service).await {
                 // The server that created a cluster from the same backup is no longer available.
@@ -119,10 +121,12 @@ impl Process {
             ),
         };
         let host = host.map_err(failed_to("generate a random number"))?;
+
         let listener = Listener::at(&settings.listen)
             .await
             .map_err(failed_to(format!("listen on {}", settings.listen)))?;
         let (acceptor, peers) = assemble(Rc::new(settings.clone()), opened, host.clone())?;
+
         let sessions = acceptor.services.clients.sessions.clone();
         let address = listener.local_addr();
         let mut running =
@@ -138,13 +142,16 @@ impl Process {
     pub async fn stop(&mut self, server: RunningServer, exit: Exit) -> Result<bool, StartError> {
         let engine = &server.sessions.node.router.engine;
         let admission = &server.peers.admission;
+
         // Persist the commit index for the next start, when no other server may be available.
         engine.wal.committed(engine.raft().state().commit_index);
         server.host.end();
         server.listeners.stop().await;
+
         if let Exit::Failed(message) = exit {
             return Err(StartError::Other(message));
         }
+
         if let Err(error) = admission
             .disks
             .save()
@@ -152,6 +159,7 @@ impl Process {
         {
             tracing::warn!("cannot record the clean shutdown: {error}");
         }
+
         self.next_start = admission.address_book.next_start.take();
         Ok(exit == Exit::Restart)
     }

@@ -68,8 +68,10 @@ impl DataDir {
         let commit_index = wal.committed_at_open();
         let snapshots = wal.snapshots();
         let last_index = saved.log.last_index();
+
         let mut machine = rebuild_machine(&saved, last_index, &snapshots)
             .map_err(failed_to("read the snapshot"))?;
+
         let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
         let members = saved
             .log
@@ -89,6 +91,7 @@ impl DataDir {
             Service::Lab => machine.default_to_lab(),
         }
         let keys = machine.view().count();
+
         let position = (last_index + 1, saved.hard.term + 1);
         let name = format!("{}, recovered from {}", settings.cluster, settings.me);
         create_single_server_cluster(
@@ -101,6 +104,7 @@ impl DataDir {
             &name,
         )
         .await?;
+
         Ok(RecoveryReport { keys, last_index, commit_index, previous_voters })
     }
 
@@ -147,8 +151,10 @@ pub(crate) async fn create_single_server_cluster(
         }
         DiskMachine::Lab(_) | DiskMachine::New => Service::Lab,
     };
+
     // Until the marker is removed, no server may run with this data.
     marker.set(dir).map_err(failed_to("write to the data directory"))?;
+
     // Store the name first: from then on, servers from the previous cluster are rejected.
     let name = format!("{name} ({:x})", since_epoch.as_nanos());
     let result = write_cluster(dir, &[me], service, Some(&name)).and_then(|()| clear(dir));
@@ -158,6 +164,7 @@ pub(crate) async fn create_single_server_cluster(
     let snapshot = wal.snapshots().write(index, term, |out| machine.save(out));
     let mut snapshot = snapshot.map_err(failed_to("write the snapshot"))?;
     snapshot.members = Some(Box::new(Membership::of([me])));
+
     // The log has no entry at this index, so it restarts after the snapshot. Earlier entries must
     // be removed, because they would look like a complete log if the snapshot were damaged.
     write_and_sync(
@@ -166,6 +173,7 @@ pub(crate) async fn create_single_server_cluster(
     )
     .await?;
     wal.committed(index);
+
     marker.remove(dir).map_err(failed_to("mark the data directory as complete"))
 }
 

@@ -59,6 +59,7 @@ impl DataDir {
         {
             return refuse();
         }
+
         // Write the marker first, so that a server started after an interruption reports that the
         // data is incomplete.
         if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
@@ -69,12 +70,14 @@ impl DataDir {
                 .and_then(|()| dir.folder.sync());
             result.map_err(failed_to("store the backup"))?;
         }
+
         let mut wal = dir.open_log(settings)?;
         // Early versions did not store the initial members.
         if wal.load() != Saved::default() {
             return refuse();
         }
         drop(wal);
+
         let file = dir.folder.create(INCOMPLETE_FILE).map_err(failed_to("store the backup"))?;
         let mut tee = Tee {
             reader: backup,
@@ -86,6 +89,7 @@ impl DataDir {
             .machine
             .store
             .count();
+
         // Copy any bytes after the last key, too.
         let result = io::copy(&mut tee, &mut io::sink())
             .and_then(|_| tee.writer.flush())
@@ -94,6 +98,7 @@ impl DataDir {
             dir.folder.rename(INCOMPLETE_FILE, &format!("{PREFIX}{:016x}", tee.hasher.digest()))
         });
         result.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
+
         if settings.members.len() == 1 {
             create_cluster(dir, settings).await?;
         }
@@ -122,12 +127,14 @@ pub(crate) async fn complete(dir: &DataDir, settings: &Settings) -> Result<(), S
 pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
     let digest = stored_backup(dir).map_err(failed_to("read the data directory"))?;
     let Some(digest) = digest else { return Ok(()) };
+
     let backup = dir.folder.open(&format!("{PREFIX}{digest}")).and_then(|file| {
         crate::replication::load(BufReader::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)))
     });
     let mut log = backup.map_err(failed_to("read the backup"))?;
     // No clients of the old cluster are waiting for responses here.
     log.executed = ExecutedRequests::default();
+
     let mut wal = dir.open_log(settings)?;
     let saved = wal.load();
     let position = (saved.log.last_index() + 1, saved.hard.term + 1);
@@ -142,5 +149,7 @@ pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result
         &name,
     )
     .await?;
+
+    // Delete the backup last: after a crash before this point, it is needed to start over.
     remove_backup(dir).map_err(failed_to("delete the backup"))
 }

@@ -11,13 +11,16 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
     let mut last_logged = None;
     let mut last_leader = None;
     let mut candidate_term = 0;
+
     loop {
         let moved = engine.raft().moved();
         let state = engine.raft().state();
         let is_leader = state.role == Role::Leader;
         let current = (state.term, is_leader, state.leader_id);
+
         meter.is_leader.set(is_leader);
         address_book.update_removed(engine.raft());
+
         if state.role == Role::Candidate && candidate_term < state.term {
             candidate_term = state.term;
             meter.metrics.elections.inc();
@@ -26,6 +29,7 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
             last_leader = state.leader_id;
             meter.metrics.leader_changes.inc();
         }
+
         if last_logged != Some(current) {
             match state.leader_id {
                 _ if is_leader => tracing::info!(term = state.term, "leads"),
@@ -34,6 +38,7 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
             }
             last_logged = Some(current);
         }
+
         moved.await;
     }
 }

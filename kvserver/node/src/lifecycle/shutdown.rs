@@ -20,6 +20,7 @@ const REFUSAL_PERIOD: Duration = Duration::from_millis(50);
 pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {
     let start = Instant::now();
     let _ = timeout_at(start + ETCD_TIMEOUT, listeners.drain_clients()).await;
+
     let Backend::Store(store) = &engine.backend else { return };
     store.is_stopping.set(true);
     loop {

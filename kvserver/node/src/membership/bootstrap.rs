@@ -82,6 +82,7 @@ impl NewServer<'_> {
         let created_views = || responders().filter(|(_, view)| view.created);
         let is_same_disk =
             |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
+
         if let Some((server, _)) =
             created_views().find(|(_, view)| is_same_disk(view) == Some(false))
         {
@@ -92,6 +93,7 @@ impl NewServer<'_> {
                  their data, run `kvserver recover` on one that still has its data"
             ));
         }
+
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
         let restored_views = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
         if let Some(own_name) = self.restored
@@ -105,11 +107,13 @@ impl NewServer<'_> {
                  data directory of {me} to join {server}"
             ));
         }
+
         if let Some((server, _)) =
             restored_views().find(|(_, view)| view.created && !view.initial_members.contains(me))
         {
             return NextStep::Join(*server);
         }
+
         if let Some((server, view)) =
             created_views().find(|(_, view)| !view.initial_members.contains(me))
         {
@@ -119,6 +123,7 @@ impl NewServer<'_> {
                 format_servers(&view.initial_members)
             ));
         }
+
         if let Some((server, view)) =
             responders().find(|(_, view)| view.initial_members != *initial_members)
         {
@@ -128,12 +133,14 @@ impl NewServer<'_> {
                 format_servers(&view.initial_members)
             ));
         }
+
         // If no server in the cluster has this disk on record, then either none of them has seen
         // this server, or they run an earlier version that does not record disk IDs. In that case,
         // all servers must respond.
         if created_views().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
+
         let unresponsive_peers = responses
             .iter()
             .filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
@@ -151,6 +158,7 @@ impl NewServer<'_> {
                 reasons.join("; ")
             ));
         }
+
         match restored_views().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
             // When an operator has excluded servers, this server does not wait for the first one.
             Some(first)
@@ -166,6 +174,7 @@ impl NewServer<'_> {
             }
             None => {}
         }
+
         let first = responders().map(|(server, _)| *server).chain([*me]).min();
         if created_views().next().is_some() {
             NextStep::Follow
@@ -194,6 +203,7 @@ impl Bootstrap {
         let me = address_book.me();
         let mut rounds = 0;
         let mut logged_reason = String::new();
+
         while address_book.stage() == Stage::New {
             let (responses, services) = self.query_peers().await;
             let mismatch = self.service_mismatch(&responses, &services);
@@ -201,6 +211,7 @@ impl Bootstrap {
             {
                 return address_book.restart_as(NextStart::Service(service));
             }
+
             let excluded = address_book.excluded_servers.borrow().clone();
             let new_server = NewServer {
                 me,
@@ -216,6 +227,7 @@ impl Bootstrap {
                 (_, Some((reason, _))) => NextStep::Wait(reason),
                 (step, _) => step,
             };
+
             match step {
                 NextStep::Wait(reason) => {
                     // Give servers that were started together a moment to come up.
@@ -244,6 +256,7 @@ impl Bootstrap {
                     }
                 }
             }
+
             rounds += 1;
             let delay = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
             // Woken early when an operator excludes missing servers, or when a cluster member
@@ -266,6 +279,7 @@ impl Bootstrap {
             // cannot join it.
             return None;
         }
+
         // An existing cluster's service takes priority. Failing that, the lab service wins, because
         // the server running it either selected it explicitly or supports nothing else.
         let (server, other) = services
@@ -274,6 +288,7 @@ impl Bootstrap {
             .max_by_key(|(server, service)| (is_created(server), **service == Service::Lab))?;
         let should_switch =
             self.settings.service.is_none() && (is_created(server) || *other == Service::Lab);
+
         let reason = format!(
             "{server} runs the service `{other}`, but this server runs `{own_service}`; use the \
              same version and the same `--service` on all servers"
@@ -291,6 +306,7 @@ impl Bootstrap {
                 (server, response.unwrap_or(Err(QueryError::TimedOut)))
             });
         let responses = join_all(requests).await;
+
         let services = responses
             .iter()
             .filter_map(|(server, response)| Some((*server, response.as_ref().ok()?.1)));
@@ -323,6 +339,7 @@ pub(crate) async fn create_without(
             address_book.me()
         )));
     }
+
     let remaining =
         address_book.initial_members.iter().filter(|server| !excluded.contains(server)).count();
     if excluded.contains(&address_book.me()) || remaining * 2 <= address_book.initial_members.len()
@@ -334,12 +351,14 @@ pub(crate) async fn create_without(
             address_book.initial_members.len() / 2 + 1
         )));
     }
+
     address_book.excluded_servers.replace(excluded);
     address_book.recheck.notify_one();
     let mut stage = address_book.watch();
     let created = stage.wait_for(|stage| *stage != Stage::New);
     let created = timeout(3 * RESPONSE_TIMEOUT, created).await.is_ok();
     address_book.excluded_servers.take();
+
     if created {
         Ok(())
     } else {

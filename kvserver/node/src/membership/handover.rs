@@ -19,12 +19,14 @@ impl Members {
     pub(crate) async fn hand_over(&self, to: Option<Server>) -> Result<Server, NodeError> {
         let me = self.settings.me;
         let raft = &self.raft;
+
         if let Some(leader) =
             raft.state().leader_id.filter(|leader| *leader != me && !is_forwarded())
         {
             let response = self.peers.get(leader)?.node.transfer(context(), to).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
+
         if let Some(to) = to.filter(|to| {
             *to != me && !self.router.engine.wal.space().low && raft.state().role == Role::Leader
         }) && self.has_space(to).await == Some(false)
@@ -34,6 +36,7 @@ impl Members {
                  up space on that server first"
             )));
         }
+
         raft.transfer(to).await.map_err(|error| match error {
             ChangeError::NotLeader(_) => NodeError::NoLeader,
             error => NodeError::Invalid(error.to_string()),
@@ -41,6 +44,7 @@ impl Members {
         if to == Some(me) {
             return Ok(me);
         }
+
         let election = async {
             loop {
                 match raft.state().leader_id {
@@ -67,6 +71,7 @@ impl Members {
         let lag_of = |server: &Server| {
             last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
         };
+
         let candidates = members
             .voters()
             .iter()
@@ -77,6 +82,7 @@ impl Members {
         let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else {
             return;
         };
+
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
         if let Err(error) = raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");

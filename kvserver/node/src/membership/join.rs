@@ -43,6 +43,7 @@ pub(crate) async fn fetch_cluster_info(
     let join_error = |reason: String| {
         StartError::Join(format!("cannot join cluster `{}`: {reason}", settings.cluster))
     };
+
     loop {
         let error = match first_response(settings, &tls).await {
             Ok((ClusterView { disks, .. }, _))
@@ -66,6 +67,7 @@ pub(crate) async fn fetch_cluster_info(
                 .to_owned(),
             Err(reason) => reason.to_string(),
         };
+
         if Instant::now() >= deadline {
             return Err(join_error(error));
         }
@@ -111,6 +113,7 @@ async fn query(
         purpose: Purpose::Control,
         card: None,
     };
+
     let connect_control = || {
         let handshake = Rc::new(Handshake::new(hello.clone(), tls.clone()));
         let connection = Connection::through(address, tcp::Options::default(), handshake);
@@ -147,12 +150,14 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
             addresses.push(entry.address);
         }
     }
+
     if tls.is_some() {
         // Once the leader has announced this ID, only servers that have met it before can tell it
         // from a removed one.
         let queries = addresses.iter().map(|address| query(settings, tls, address));
         let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
+
     let mut servers = cluster(settings, tls, addresses.clone());
     let address = settings.members.get(&settings.me);
     let mut logged_reason = None;
@@ -168,6 +173,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
             addresses.rotate_left(1);
             servers = cluster(settings, tls, addresses.clone());
         }
+
         let error = match response {
             Ok(Ok(())) => return,
             Ok(Err(error @ NodeError::Invalid(_))) => {
@@ -189,6 +195,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
             Ok(Err(error)) => error.to_string(),
             Err(reason) => reason.to_string(),
         };
+
         if logged_reason.as_ref() != Some(&error) {
             tracing::info!("joining the cluster: {error}");
             logged_reason = Some(error);

@@ -92,6 +92,7 @@ impl Members {
                 self.peers.get(leader)?.node.join(context(), server, address, replaces).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
+
         let members = self.raft.members();
         if let Some(removed) =
             replaces.filter(|removed| !self.address_book.is_known(*removed) || *removed == server)
@@ -102,6 +103,7 @@ impl Members {
                 format_servers(members.voters())
             )));
         }
+
         let announcements = self.announcements();
         if let Some(id) = address
             .as_ref()
@@ -113,6 +115,7 @@ impl Members {
                  it with `--id {id}`"
             )));
         }
+
         let stays_learner =
             announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
         if !members.all().contains(&server) {
@@ -131,6 +134,7 @@ impl Members {
             }
             self.announce_new_server(server, address).await?;
         }
+
         let mut target = self.members_without(&members, replaces);
         if stays_learner {
             let learners = target.learners().clone();
@@ -141,6 +145,7 @@ impl Members {
                 )
                 .await;
         }
+
         let voters = Membership::of(target.voters().iter().copied().chain([server]));
         target = voters
             .with_learners(target.learners().iter().copied().filter(|learner| *learner != server));
@@ -154,6 +159,7 @@ impl Members {
             let response = self.peers.get(leader)?.node.leave(context(), server).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
+
         let members = self.raft.members();
         if !self.address_book.is_known(server) {
             if self.announcements().added.contains_key(&server) {
@@ -164,11 +170,13 @@ impl Members {
                 "{server} is not a member of this cluster (members: {voters})"
             )));
         }
+
         if members.voters().iter().all(|voter| *voter == server) {
             return Err(NodeError::Invalid(format!(
                 "{server} is the last server and cannot be removed; stop it instead"
             )));
         }
+
         self.change_members(&members, self.members_without(&members, Some(server))).await?;
         if server == self.settings.me { Ok(()) } else { self.forget_announcements(server).await }
     }
@@ -217,6 +225,7 @@ impl Members {
                 "invalid server {server}; IDs are numbers from 1 to 255"
             )));
         };
+
         let address_book = &self.address_book;
         let Some(new_address) =
             address.clone().or_else(|| address_book.entry(server).map(|entry| entry.address))
@@ -225,6 +234,8 @@ impl Members {
                 "the address of {server} is unknown; specify it"
             )));
         };
+
+        // Retry until the new server responds at this address.
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let mut reason = "timed out".to_owned();
         let result = loop {
@@ -245,6 +256,7 @@ impl Members {
                 // An earlier attempt's error says more.
                 None => {}
             }
+
             if Instant::now() >= deadline {
                 break Err(NodeError::Invalid(format!(
                     "{server} is not responding at {new_address} ({reason}); start it with \
@@ -253,8 +265,11 @@ impl Members {
             }
             sleep(deadline.duration_since(Instant::now()).min(Duration::from_millis(100))).await;
         };
+
+        // Lift the restriction even if the server has not responded.
         address_book.restrict_address(server, None);
         let (peer_gossip, service) = result?;
+
         let own_service = address_book.service;
         if service != own_service {
             return Err(NodeError::Invalid(format!(
@@ -262,6 +277,7 @@ impl Members {
                  {DIFFERENT_SERVICE_HINT}"
             )));
         }
+
         address_book.adopt_address(server, new_address);
         merge_gossip(&self.peers.admission, peer_gossip);
         self.peers.gossip_to_all().await;
@@ -283,6 +299,8 @@ impl Members {
             }
             sleep(Duration::from_millis(50)).await;
         }
+
+        // A retry waits for the change that its first attempt started.
         let members = self.raft.members();
         let last = self.last_change.borrow().clone();
         // The outcome of a change is stale once another leader has made a later change.
@@ -301,6 +319,7 @@ impl Members {
                 change
             }
         };
+
         let result = timeout(CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await.ok();
         let outcome = result.and_then(|result| result.ok().and_then(|outcome| *outcome));
         match outcome {
@@ -338,10 +357,12 @@ impl Members {
                 )
             }
         }
+
         outcome.send_replace(Some(result));
         // This is how removed servers learn of their removal. Any that are down find out when they
         // come back.
         self.peers.gossip_to_all().await;
+
         sleep(OUTCOME_TTL).await;
         self.last_change.borrow_mut().take_if(|change| change.target == target);
     }
@@ -370,6 +391,7 @@ impl Members {
         let servers = members.all().union(voters).copied().collect::<Vec<_>>();
         let (ClusterHealth { up: healthy_servers, .. }, problems) =
             self.check_health(servers).await;
+
         for (voters, verb) in [(members.voters(), "are"), (voters, "would be")] {
             if !Membership::of(voters.iter().copied()).is_quorum(&healthy_servers) {
                 let reasons = voters.iter().filter_map(|voter| problems.get(voter).cloned());
@@ -418,6 +440,7 @@ impl Members {
             let free_bytes = self.router.engine.wal.space().free_bytes;
             return (refused_peers.collect(), self.health_problem(server, free_bytes));
         }
+
         let Some(status) = self.peers.status(server).await else {
             return (Vec::new(), Some(format!("{server} is not responding")));
         };
@@ -455,11 +478,13 @@ impl Members {
     pub(crate) async fn replace_absent_members(self: Rc<Self>, size: usize) {
         let mut term: Term = 0;
         let mut failures: BTreeMap<Server, u32> = BTreeMap::new();
+
         loop {
             sleep(CHECK_INTERVAL).await;
             let raft = &self.raft;
             let state = raft.state();
             let members = raft.members();
+
             // A new leader restarts the count, because it was not receiving replies from the other
             // servers before.
             if state.role != Role::Leader || state.term != term {
@@ -467,6 +492,7 @@ impl Members {
                 failures.clear();
                 continue;
             }
+
             for voter in members.voters() {
                 if self.is_responsive(*voter) {
                     failures.remove(voter);
@@ -474,6 +500,7 @@ impl Members {
                     *failures.entry(*voter).or_default() += 1;
                 }
             }
+
             let longest_absent = failures
                 .iter()
                 .max_by_key(|(_, count)| **count)

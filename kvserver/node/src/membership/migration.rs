@@ -72,6 +72,7 @@ pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
     if settings.service == Some(Service::Lab) {
         return Some("it is configured with `--service lab`; remove that setting".to_owned());
     }
+
     let op = Op { client_id: 1, op_id: 1 };
     let key = "key".to_owned();
     let value = "value".to_owned();
@@ -86,6 +87,7 @@ pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
             );
             store.text(&key) == value
         });
+
     (!has_released_format).then(|| {
         "its state machine differs from that of released versions, so the store cannot convert its \
          data. Run `kv export`, then `kv import` the data into a new cluster"
@@ -109,6 +111,7 @@ impl Migration {
         if address_book.service == Service::Store {
             return Ok(true);
         }
+
         if let Some(leader) = self.peers.remote_leader()? {
             if let Some(reason) = self.peer_migration_blocker(leader).await {
                 return Err(NodeError::Invalid(reason));
@@ -116,6 +119,7 @@ impl Migration {
             let response = self.peers.get(leader)?.node.finalize_upgrade(context()).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
+
         let members = self.peers.raft.members();
         if members.is_joint() || !members.learners().is_empty() {
             return Err(NodeError::UnderWay);
@@ -123,6 +127,7 @@ impl Migration {
         if self.index.get() > 0 {
             return Ok(false);
         }
+
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
         let problems = join_all(others.map(|member| self.peer_migration_blocker(member))).await;
         let local_problem =
@@ -131,6 +136,7 @@ impl Migration {
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
         }
+
         // A cluster created from another cluster's data must not reuse revisions that the original
         // may have used.
         let revision = if address_book.cluster == settings.cluster {
@@ -154,6 +160,7 @@ impl Migration {
             sleep(RECONNECT_DELAY).await;
             response = query().await.ok();
         }
+
         match response {
             Some(Ok(None)) => None,
             Some(Ok(Some(error))) => Some(format!("{server}: {error}")),
@@ -170,6 +177,7 @@ impl Migration {
         let address_book = &self.peers.admission.address_book;
         // Cannot fail, because this service holds the address book.
         let _ = address_book.watch().wait_for(|stage| *stage != Stage::New).await;
+
         loop {
             let moved = self.peers.raft.moved();
             let state = self.peers.raft.state();
@@ -177,6 +185,7 @@ impl Migration {
                 sleep(GRACE_PERIOD).await;
                 return address_book.restart.notify_one();
             }
+
             if state.leader_id.is_none() && self.peers_run_store().await {
                 return address_book.restart_as(NextStart::Service(Service::Store));
             }
@@ -194,6 +203,7 @@ impl Migration {
                 let runs_store = control.service(context()).await.ok()? == Service::Store;
                 if runs_store { control.view(context()).await.ok() } else { None }
             };
+
             let view = timeout(RESPONSE_TIMEOUT, request).await.ok()??;
             let disk = view.disks.get(&member)?.disk;
             Some(

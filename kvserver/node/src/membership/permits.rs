@@ -37,6 +37,7 @@ impl Permits {
         permits.retain(|server, permit| {
             permit.expires_at > now && permit.incarnation == disks.incarnation(*server)
         });
+
         permits.remove(&server);
         let others = permits.keys().copied().collect();
         if !duration.is_zero() {

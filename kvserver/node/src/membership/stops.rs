@@ -21,6 +21,7 @@ impl Members {
             let response = self.peers.get(leader)?.node.may_stop(context(), server).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
+
         let members = self.raft.members();
         if !members.all().contains(&server) {
             return Err(NodeError::Invalid(format!("{server} is not a member of this cluster")));
@@ -30,28 +31,34 @@ impl Members {
                 "a membership change is in progress; try again when it has completed".to_owned(),
             ));
         }
+
         let voter_count = members.voters().len();
         let quorum = members.voters().len() / 2 + 1;
         let others = members.voters().iter().copied().filter(|voter| *voter != server);
         let (health, problems) = self.check_health(others.collect()).await;
         let mut reasons: Vec<String> = problems.into_values().collect();
+
         if health.can_write_without(&BTreeSet::new(), voter_count) {
             let stopping_servers = self.record_stop_permit(&health.up, server, PERMIT_TTL).await;
             if health.can_write_without(&stopping_servers, voter_count) {
                 return Ok(None);
             }
+
+            // Revoke the permit that was just recorded, because the request is refused.
             self.record_stop_permit(&health.up, server, Duration::ZERO).await;
             let permit_holders = health.up.intersection(&stopping_servers);
             reasons.extend(
                 permit_holders.map(|other| format!("{other} was just given permission to stop")),
             );
         }
+
         // Ignore refused connections that involve a server that is down anyway.
         for (first, second) in &health.conflicts {
             if health.up.contains(first) && health.up.contains(second) {
                 reasons.push(format!("{first} and {second} are refusing each other's connections"));
             }
         }
+
         Ok(Some(if reasons.is_empty() {
             format!(
                 "writes require {quorum} of {voter_count} servers, and no other server is available"
@@ -77,6 +84,7 @@ impl Members {
                 // Earlier versions do not support the call and store nothing.
                 timeout(RESPONSE_TIMEOUT, request).await.ok()?.ok()
             });
+
         let holders = join_all(requests).await.into_iter().flatten().flatten();
         holders
             .chain(self.permits.record(server, duration, &self.peers.admission.disks))

@@ -98,6 +98,7 @@ impl Acceptor {
         let cluster = &self.cluster;
         let me = &self.me;
         let address_book = &self.admission.address_book;
+
         // On its first request, a caller knows only the cluster name from its settings.
         let is_first_contact = hello.purpose == Purpose::Control
             || (hello.purpose == Purpose::Node && hello.from.server().is_none());
@@ -119,12 +120,14 @@ impl Acceptor {
                  `{expected}`; check the address and the cluster name"
             ));
         }
+
         if let Some(expected) = hello.to.filter(|expected| expected != me) {
             return Some(format!(
                 "this is server {me}, but the caller expected {expected}; check the members' \
                  addresses, which must be the same on every server"
             ));
         }
+
         match hello.from {
             Node::Server(server) if server == *me => Some(format!(
                 "the caller has the same ID as this server ({me}); give every server a unique ID"
@@ -213,6 +216,7 @@ impl Acceptor {
         else {
             return Ok(());
         };
+
         if peer_status == PeerStatus::Applicant {
             // The server connects again once it is a member.
             let result = tokio::time::timeout(
@@ -221,6 +225,7 @@ impl Acceptor {
             );
             return result.await.unwrap_or(Ok(()));
         }
+
         if let Some(server) = hello.from.server() {
             stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
             if self.admission.tls.is_some() {
@@ -235,6 +240,7 @@ impl Acceptor {
                 .await;
             Some(())
         };
+
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
             Purpose::Kv => client_handler.as_ref().unwrap_or(&self.services.kv),
@@ -249,6 +255,7 @@ impl Acceptor {
                 handler
             }
         };
+
         let mut removed = self.admission.address_book.removed.subscribe();
         let result = tokio::select! {
             ended = handler(stream, hello.from) => ended,
@@ -258,6 +265,7 @@ impl Acceptor {
             // Another server is still running, and connects again with its new certificate.
             Some(()) = trust_lost => return Ok(()),
         };
+
         if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) =
             (hello.purpose, hello.from)
         {
@@ -276,11 +284,13 @@ impl Acceptor {
         let address = Some(address);
         let (mut stream, certificate) = self.accept_tls(socket, address).await?;
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
+
         if self.is_stopping.get() && hello.from.server().is_none() {
             return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string())
                 .await
                 .map(|()| None);
         }
+
         let client_extension: Option<ClientExtension> =
             decode(&extension).ok().filter(|_| hello.from.server().is_none());
         let channel = if self.admission.tls.is_some() {
@@ -298,10 +308,12 @@ impl Acceptor {
             channel,
             credentials: client_extension.and_then(|client_extension| client_extension.credentials),
         };
+
         if hello.purpose == Purpose::Enroll {
             let reply = self.enroll(client, &extension).await;
             return handshake::reply(&mut *stream, reply).await.map(|()| None);
         }
+
         if let Err(PeerRefusal { reason, .. }) = self.require_proof(&client, &hello).await {
             return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
         }
@@ -311,6 +323,7 @@ impl Acceptor {
                 return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None);
             }
         };
+
         if wants_client_id
             && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
         {
@@ -324,6 +337,7 @@ impl Acceptor {
                 client_handler: Some(handler),
             }));
         }
+
         if let (Some(certificate), Node::Server(server)) = (&certificate, hello.from)
             && hello.purpose != Purpose::Control
         {
@@ -333,10 +347,12 @@ impl Acceptor {
             // A new server that has restarted needs its snapshot before the next gossip arrives.
             self.admission.address_book.was_contacted.set(true);
         }
+
         let answer = Ok(self.welcome());
         let extension = self.admission.encoded_history();
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
         hello.from.server().and_then(|server| self.last_refusals.borrow_mut().remove(&server));
+
         let client_handler = hello.from.server().is_none();
         let client_handler =
             client_handler.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
@@ -370,6 +386,7 @@ impl Acceptor {
             self.admission.address_book.recheck.notify_one();
             tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
         }
+
         let mut peer_status = PeerStatus::Member;
         let reason = match (certificate, hello.from) {
             (Some(certificate), Node::Server(server))
@@ -389,6 +406,7 @@ impl Acceptor {
             },
             _ => self.refusal_reason(hello),
         };
+
         let is_starting =
             matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
         match reason {

@@ -24,6 +24,7 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
     if matches!(node.router.engine.backend, Backend::Lab(_)) {
         tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
     }
+
     let service = server.clone();
     let sockets = serve_streams(listener, move |socket, address| {
         let server = server.clone();
@@ -35,17 +36,20 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
             let session =
                 |channel| sessions.open(Client { address, channel, credentials: None }, false);
             let traffic = metrics.etcd.clients.clone();
+
             let Some(tls) = tls else {
                 return server
                     .serve(session(Channel::Plain), CountingStream { stream: socket, traffic })
                     .await;
             };
+
             let options =
                 AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
             let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
             let (stream, certificate) = accepted
                 .map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))?
                 .inspect_err(|error| log_refused_certificate(address, error))?;
+
             let session = session(PeerCertificate::channel(certificate.as_ref()));
             tokio::select! {
                 ended = server.serve(session, CountingStream { stream, traffic }) => ended,

@@ -80,11 +80,13 @@ pub(super) fn run(
     let mut process = Process::new(settings.clone(), metrics);
     let dir = DataDir::real(&settings.data);
     let runtime_error = || failed_to("start the server's thread");
+
     let mut run_once = || {
         let opened = real::run(process.open(&dir)).map_err(runtime_error())??;
         warn_if_shared(&settings.data);
         let trace_file = open_trace(settings, &opened)?;
         let serve = serve(&mut process, opened, &mut channels, startup_sender);
+
         let Some(trace_file) = trace_file else {
             return real::run(serve).map_err(runtime_error())?;
         };
@@ -92,6 +94,7 @@ pub(super) fn run(
         trace_file.finish().map_err(failed_to("write the trace"))?;
         result
     };
+
     loop {
         match run_once() {
             Ok(true) => {}
@@ -118,6 +121,7 @@ async fn serve(
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
+
     (sockets.used_count, etcd.used_count) = (0, 0);
     let exit = loop {
         tokio::select! {
@@ -133,6 +137,7 @@ async fn serve(
             Some(listener) = etcd.next() => server.listen_for_etcd(listener),
         }
     };
+
     process.stop(server, exit).await
 }
 
@@ -165,6 +170,7 @@ fn open_trace(
     let Some(prefix) = &settings.trace else { return Ok(None) };
     let mut name = prefix.as_os_str().to_owned();
     name.push(format!("-{}.jsonl", opened.wal.incarnation()));
+
     let header = Header {
         schema: SCHEMA,
         run: RunId { name: settings.cluster.clone(), seed: 0 },
@@ -174,6 +180,7 @@ fn open_trace(
         scripted: Vec::new(),
         durability: Durability::Real,
     };
+
     let file = private::options().write(true).create_new(true).open(&name);
     let file = file.map_err(failed_to(format!("create the trace {}", name.display())))?;
     JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))

@@ -160,6 +160,8 @@ impl AddressBook {
             .as_ref()
             .map(|initial| &initial.cluster)
             .filter(|name| **name != settings.cluster);
+
+        // Determine the stage in which this server starts.
         let outdated = dir.read(OUTDATED_FILE)?;
         let (initial_members, stage) = match known_members {
             Some(members) if is_unused && !members.contains(&me) => (members, Stage::Joining),
@@ -171,11 +173,14 @@ impl AddressBook {
         if stage == Stage::Joining {
             dir.write(JOINING_FILE, "\n")?;
         }
+
         let cluster = match new_name.cloned().or(dir.read(NAME_FILE)?) {
             Some(name) => Some(name.trim_end().to_owned()),
             None => stored_backup(dir)?
                 .map(|digest| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
         };
+
+        // Stored addresses take precedence over those from `initial` and the settings.
         let text = dir.read("places")?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
@@ -193,6 +198,8 @@ impl AddressBook {
             let entry = ServerAddresses { address: address.clone(), http: None, start: 0 };
             addresses.entry(*server).or_insert(entry);
         }
+
+        // For this server's own entry, the settings take precedence.
         let address = settings.members.get(&me).cloned().unwrap_or_default();
         let own_entry = addresses.entry(me).or_insert(ServerAddresses {
             address: address.clone(),
@@ -207,6 +214,7 @@ impl AddressBook {
             own_entry.start = start;
         }
         (own_entry.address, own_entry.http) = (address, settings.http.clone());
+
         let address_book = AddressBook {
             dir: dir.clone(),
             me,
@@ -229,6 +237,7 @@ impl AddressBook {
             is_joining: Cell::new(dir.exists(JOINING_FILE)),
             removed: watch::Sender::new(false),
         };
+
         address_book.save()?;
         // Last, because a server that finds this file does not ask for the addresses again.
         if initial.is_some() {
@@ -279,15 +288,18 @@ impl AddressBook {
         if !matches!(self.stage(), Stage::Checking | Stage::Returning | Stage::Member) {
             return;
         }
+
         tracing::error!("excluded from the cluster: {reason}");
         if is_outdated && let Err(error) = self.dir.write(OUTDATED_FILE, &format!("{reason}\n")) {
             tracing::error!("cannot record that the data is outdated: {error}");
         }
+
         if self.stage() == Stage::Member {
             // Raft already has connections, so restart. The other servers will then report the
             // reason again.
             return self.restart.notify_one();
         }
+
         self.exclusion_reason.replace(reason.to_owned());
         self.stage.send_replace(Stage::Excluded);
     }
@@ -387,9 +399,11 @@ impl AddressBook {
                 _ => drop(addresses.insert(server, entry)),
             }
         }
+
         if !gossip.members.contains(&self.me) {
             self.removed_at.set(self.removed_at.get().max(gossip.index));
         }
+
         if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
     }
 
@@ -424,6 +438,7 @@ impl AddressBook {
 /// resolve in time equals only itself.
 async fn is_same_address(first: &str, second: &str) -> bool {
     const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+
     let lookup = async |address| {
         timeout(LOOKUP_TIMEOUT, system::resolve(address))
             .await

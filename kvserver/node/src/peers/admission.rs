@@ -162,6 +162,7 @@ impl Admission {
             self.tls.as_ref(),
         )
         .await?;
+
         let to_denial = |PeerRefusal { reason, consequence }| {
             // Temporary refusals are not reported to operators.
             let is_temporary = consequence == RefusalAction::AskAgain;
@@ -176,6 +177,7 @@ impl Admission {
             self.address_book.handle_refusal(&refusal);
             to_denial(refusal)
         })?;
+
         let history = decode(&reply.extension).ok();
         if let Some(certificate) = &certificate {
             // A restored cluster may reach a listed server before that one asks to join.
@@ -184,6 +186,7 @@ impl Admission {
         let result =
             self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
         result.map_err(to_denial)?;
+
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
         let mut trust = Trust::new(tls, Some(certificate));
@@ -205,6 +208,7 @@ impl Admission {
         if addresses.is_empty() {
             return Ok(());
         }
+
         let deadline = Instant::now() + timeout;
         loop {
             let (started_at, result) = match self
@@ -241,6 +245,7 @@ impl Admission {
                     });
                 }
             }
+
             if Instant::now() >= deadline {
                 let reason =
                     format!("{server} has restarted, and its former address has not responded yet");
@@ -266,6 +271,7 @@ impl Admission {
             {
                 continue;
             }
+
             let reason = match consequence {
                 RefusalAction::None | RefusalAction::Outdated => continue,
                 RefusalAction::Duplicate => format!(
@@ -288,6 +294,7 @@ impl Admission {
         let Ok(Ok((socket, _))) = timeout(CONNECT_TIMEOUT, system::connect(address)).await else {
             return ProbeResult::NotRunning;
         };
+
         // All versions answer a client's handshake and include the identity of their incarnation.
         let hello = Hello {
             cluster: Some(self.address_book.cluster.clone()),
@@ -296,6 +303,7 @@ impl Admission {
             purpose: Purpose::Node,
             card: None,
         };
+
         match timeout(CHECK_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await
         {
             Ok(Ok((_, reply))) => {

@@ -171,21 +171,25 @@ impl PeerConnector {
         if let Some(reason) = self.blocking_reason() {
             return Err(io::Error::new(ErrorKind::NotConnected, reason));
         }
+
         let addresses = admission.address_book.addresses_of(*to);
         let attempt = attempts.replace(attempts.get().wrapping_add(1));
         let address = addresses.get(attempt % addresses.len().max(1));
         let address =
             address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
+
         let result = system::connect(address).await;
         // Other connections also go to servers that have left the cluster.
         if result.is_err() && hello.purpose == Purpose::StoreRaft {
             metrics.etcd.record_peer_failure(*to);
         }
         let (socket, _) = result?;
+
         if hello.purpose == Purpose::Control {
             // For control requests, the caller checks the response itself.
             return Handshake::new(hello.clone(), admission.tls.clone()).perform(socket).await;
         }
+
         let stream = admission.call(socket, hello, address).await;
         let refusal = stream
             .as_ref()
@@ -197,9 +201,11 @@ impl PeerConnector {
             // The connection was accepted, or the other server is down.
             None => refusals.borrow_mut().remove(to),
         };
+        // Connections are retried, so log a refusal only when its reason changes.
         if let Some(refusal) = refusal.filter(|refusal| previous.as_ref() != Some(refusal)) {
             tracing::error!("cannot connect to {to}: {refusal}");
         }
+
         Ok(Box::new(CountingStream { stream: stream?, traffic: metrics.etcd.peer(*to) }))
     }
 }
@@ -277,6 +283,7 @@ impl Dialer<'_> {
             let control = ControlRpcClient::from(self.endpoint(server, Purpose::Control));
             (server, Peer { node, internal, control })
         };
+
         Peers {
             me: self.settings.me,
             raft,
@@ -309,6 +316,7 @@ impl Dialer<'_> {
                 .clone();
         let identity = Some(admission.disks.identity.clone());
         let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card: identity };
+
         let options =
             tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
         let connector = PeerConnector {

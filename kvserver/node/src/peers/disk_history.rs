@@ -139,12 +139,15 @@ impl KnownServer {
         if current == previous {
             return Ok(StartStatus::Same);
         }
+
         if current.disk != previous.disk {
             return Err(Conflict::OtherDisk);
         }
         if current.start <= previous.start {
             return Err(Conflict::EarlierStart);
         }
+
+        // Earlier versions do not send a history.
         let Some(history) = history else { return Ok(StartStatus::Restarted) };
         if history
             .starts
@@ -159,6 +162,7 @@ impl KnownServer {
                 confirmed: self.confirmed_index,
             });
         }
+
         Ok(StartStatus::Restarted)
     }
 }

@@ -70,6 +70,7 @@ impl Disks {
         let known = lines
             .map(|line| parse(line).ok_or_else(|| dir.invalid_line_error(FILE, line)))
             .collect::<Result<_, _>>()?;
+
         Ok(Disks {
             dir: dir.clone(),
             identity,
@@ -104,11 +105,13 @@ impl Disks {
             );
             return Err(PeerRefusal::from(reason));
         }
+
         if history.is_some() {
             self.history_reporters.borrow_mut().insert(server);
         } else {
             self.history_reporters.borrow_mut().remove(&server);
         }
+
         let Some(record) = self.get(server) else { return Ok(None) };
         match record.compare(identity.into(), history) {
             Ok(StartStatus::Same) => Ok(None),
@@ -141,9 +144,11 @@ impl Disks {
         if previous.as_ref() == Some(&record) {
             return Ok(());
         }
+
         if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
             self.reported_servers.borrow_mut().remove(&server);
         }
+
         self.known_servers.borrow_mut().insert(server, record);
         let save_result = match self.save() {
             // The file will be written later. Refusing the server would be worse than forgetting
@@ -239,6 +244,7 @@ impl Disks {
         let version = self.version.get();
         let written = self.written_version.clone();
         let folder = self.dir.folder.clone();
+
         let known = self.known_servers.borrow();
         let format_line = |(
             server,
@@ -249,6 +255,7 @@ impl Disks {
             format!("{server} {disk:016x} {start} {nonce:016x} {address} {confirmed}\n")
         };
         let text: String = known.iter().map(format_line).collect();
+
         move || {
             // A thread that panicked has not written anything.
             let mut written = written.lock().unwrap_or_else(PoisonError::into_inner);
@@ -272,6 +279,7 @@ fn describe_conflict(server: Server, conflict: Conflict) -> String {
             format!("its log ends at entry {last_index}, but it had acknowledged entry {confirmed}")
         }
     };
+
     format!(
         "{server} may have lost votes and entries that it had acknowledged: {cause}. Start it with \
          the data directory it last used, not with a copy or backup. If that directory is lost, \

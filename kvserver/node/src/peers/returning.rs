@@ -35,13 +35,17 @@ impl Peers {
             for refusal in refusals.clone() {
                 address_book.handle_refusal(refusal);
             }
+
             if refusals.any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
+
+            // One of the refusals may have excluded this server.
             if address_book.stage() != Stage::Checking {
                 return;
             }
+
             address_book.start_returning();
             // The peers now record this start. If another instance of this server got there first,
             // they refuse this one.
@@ -66,6 +70,7 @@ impl Peers {
             {
                 return None;
             }
+
             let request = peer.control.may_return(
                 context(),
                 address_book.me(),
@@ -74,6 +79,7 @@ impl Peers {
             );
             Some((server, timeout(CHECK_TIMEOUT, request).await.ok()?.ok()?.err()))
         });
+
         join_all(requests).await.into_iter().flatten().collect()
     }
 }

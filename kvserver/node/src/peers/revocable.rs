@@ -39,8 +39,10 @@ impl<F: FnMut() -> bool + Unpin> AsyncRead for RevocableStream<F> {
             if (self.is_allowed)() {
                 return Poll::Ready(Ok(()));
             }
+            // Discard the bytes that were just read, because their sender is no longer trusted.
             buffer.set_filled(filled);
         }
+
         let grace_period = self.grace_period;
         ready!(
             self.close_timer

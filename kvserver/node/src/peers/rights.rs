@@ -122,10 +122,12 @@ impl Admission {
                 PeerStatus::Outsider
             };
         }
+
         let key = certificate.key();
         if self.roster.key(server).is_none_or(|known| known == key) {
             return PeerStatus::Member;
         }
+
         match self.discover_key(server).await {
             Some(actual) if actual == key => PeerStatus::Member,
             Some(_) => PeerStatus::Outsider,

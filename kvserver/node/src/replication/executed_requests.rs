@@ -42,6 +42,7 @@ impl ExecutedRequests {
         if id.start < executed.start {
             return false;
         }
+
         if id.start > executed.start {
             *executed = ExecutedNumbers { start: id.start, ..ExecutedNumbers::default() };
         }
@@ -51,6 +52,7 @@ impl ExecutedRequests {
                 executed.numbers.pop_first();
             }
         }
+
         id.number >= executed.below && executed.numbers.insert(id.number)
     }
 

@@ -125,6 +125,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                         .is_some_and(|lease| reserved_ids.contains(&lease))
             }
         });
+
         let leases = Leases(Rc::new(Shared {
             me,
             host: host.clone(),
@@ -133,6 +134,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             deadlines,
             reserved_ids,
         }));
+
         let tracker = leases.clone();
         host.spawn(Box::pin(async move { tracker.track_expiry().await }));
         leases
@@ -148,6 +150,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             self.host.sleep_until(self.host.now() + CHECK_INTERVAL).await;
             let state = self.replica.raft().state();
             self.update_timers();
+
             if state.role != Role::Leader {
                 *self.deadlines.borrow_mut() = Deadlines::default();
             } else if self.deadlines.borrow().term == state.term {
@@ -210,9 +213,11 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             deadlines.expiring.extend(&due);
             due
         };
+
         if due.is_empty() {
             return;
         }
+
         self.reserved_ids.borrow_mut().extend(&due);
         let still_expiring = || {
             self.update_timers();
@@ -222,6 +227,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 .collect::<Vec<_>>()
         };
         let deadline = self.host.now() + EXPIRY_TIMEOUT;
+
         // A revocation and a new grant may be on their way into the log.
         let flush_result =
             select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
@@ -231,6 +237,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             };
             join_all(still_expiring().into_iter().map(expire)).await;
         }
+
         self.reserved_ids.borrow_mut().clear();
         // These entries may still be committed, so their leases cannot be renewed. Try again at the
         // next check.
@@ -292,16 +299,19 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 let is_reachable = leader == Some(*me) || remote.is_some();
                 let moved = pin!(replica.raft().moved());
                 let interruption = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
+
                 if is_reachable
                     && let Either::Left((Ok(response), _)) =
                         select(pin!(call(remote)), interruption).await
                 {
                     return response;
                 }
+
                 let retry_timer = host.sleep_until(host.now() + CHECK_INTERVAL / 4);
                 select(pin!(replica.raft().moved()), retry_timer).await;
             }
         };
+
         match select(pin!(attempts), host.sleep_until(deadline)).await {
             Either::Left((response, _)) => Ok(response),
             Either::Right(_) => Err(RequestError::NoLeader),

@@ -71,9 +71,11 @@ impl<M: Machine> Log<M> {
             self.machine.skip(entry);
             return None;
         };
+
         if self.executed.record_if_new(&id) {
             return Some((id, Execution::Executed(self.machine.execute(entry, command))));
         }
+
         self.machine.skip(entry);
         let execution = if self.executed.last_incarnation(id.server) > id.start {
             Execution::Outdated

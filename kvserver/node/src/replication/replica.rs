@@ -121,9 +121,11 @@ impl<M: Machine> State<M> {
                 else {
                     return;
                 };
+                // Only requests from this run of this server have a waiter here.
                 if (id.server, id.start) != (me.0, self.incarnation) {
                     return;
                 }
+
                 match execution {
                     Execution::Executed(answer) => {
                         self.complete(id.number, Outcome::Answer(answer))
@@ -135,12 +137,14 @@ impl<M: Machine> State<M> {
             Delivery::Snapshot(snap) => {
                 M::restore(&mut self.log, &snap);
                 self.log.applied = (snap.index, snap.term);
+
                 let last_start = self.log.executed.last_incarnation(me.0);
                 if last_start > self.incarnation {
                     // Some requests may have been executed before the server that took the snapshot
                     // learned of that run.
                     return self.start_new_incarnation(me, || Outcome::LOST);
                 }
+
                 let is_current = last_start == self.incarnation;
                 let is_lost =
                     |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
@@ -194,6 +198,7 @@ impl<M: Machine> Replica<M> {
             last_number: 0,
             waiters: BTreeMap::new(),
         };
+
         let (reads, read_receiver) = mpsc::unbounded_channel();
         let (proposals, proposal_receiver) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
@@ -211,6 +216,7 @@ impl<M: Machine> Replica<M> {
             confirmed_term: Cell::new(None),
             version_check: OnceCell::new(),
         }));
+
         let receiver = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
             receiver.state.borrow_mut().deliver(me, delivery);
@@ -218,6 +224,7 @@ impl<M: Machine> Replica<M> {
         }))?;
         // Cannot fail: nothing else sets it.
         let _ = replica.raft.set(raft);
+
         replica.host.spawn(Box::pin(replica.clone().confirm_reads(read_receiver)));
         replica.start_proposing(proposal_receiver);
         Ok(replica)

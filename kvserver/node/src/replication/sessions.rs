@@ -41,6 +41,7 @@ impl StoreMachine {
             // An earlier attempt may have been executed while the login was still valid.
             return KvOutcome::Unknown {};
         }
+
         let user = caller.name().filter(|_| auth.enabled);
         // The first attempt may have been executed before authentication was enabled.
         let tables =
@@ -52,6 +53,7 @@ impl StoreMachine {
             Some((last, _)) if *last > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
+
         let outcome = self.execute_call(caller, call);
         let table = match user {
             Some(user) => self.user_sessions.entry(user.to_owned()).or_default(),
@@ -86,6 +88,7 @@ impl StoreMachine {
         {
             return KvOutcome::Failed {};
         }
+
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
         let current = (required_access(call) == Access::ReadWrite).then(|| self.store.value(&key));
         let current = current.flatten().cloned().unwrap_or_default();
@@ -107,6 +110,7 @@ impl StoreMachine {
             }
             KvCall::Cas { to, .. } => (to.into(), KvOutcome::Swapped { swapped: true }),
         };
+
         let operation = if value.is_empty() {
             Operation::Delete(Delete { keys: Keys::One(key), previous: false })
         } else {

@@ -92,6 +92,7 @@ impl SnapshotParts {
                 std::mem::take(&mut self.user_sessions),
             )))));
         }
+
         match self.snapshot.next(&machine.store, PART_BYTES) {
             Next::Part(keys) => Ok(Some(Part(Some(Content::Keys(keys))))),
             Next::Pending => Ok(Some(Part(None))),
@@ -165,6 +166,7 @@ pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
     reader.read_exact(&mut first_bytes).map_err(|_| format_error())?;
     let first = if is_store_snapshot(&first_bytes) { Part::read(&mut reader)? } else { None };
     let Some(Content::Head(executed, sessions, head)) = first else { return Err(format_error()) };
+
     let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
     while let Some(part) = Part::read(&mut reader)? {
@@ -178,6 +180,7 @@ pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
             Content::Head(..) => {}
         }
     }
+
     let machine = StoreMachine {
         store: builder.finish(),
         sessions,

@@ -146,12 +146,14 @@ impl StoreMachine {
     pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let before = self.store.revision();
         let answer = self.store.execute(command)?;
+
         if let Command::Grant { lease, .. }
         | Command::GrantNegative { lease, .. }
         | Command::Revoke(lease) = command
         {
             self.changed_leases.push(*lease);
         }
+
         if let Command::Auth(_) = command {
             // Every watcher checks its permission again. Sending fails if the watcher no longer
             // exists.
@@ -160,6 +162,7 @@ impl StoreMachine {
             }
             self.merge_sessions();
         }
+
         if answer.revision > before && !self.watchers.is_empty() {
             for key in self.store.changed_at(answer.revision) {
                 self.watchers.take(key, |watcher| {
@@ -168,6 +171,7 @@ impl StoreMachine {
                 });
             }
         }
+
         Ok(answer)
     }
 }

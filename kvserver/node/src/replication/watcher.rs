@@ -72,6 +72,7 @@ impl Watcher {
                     .map_or(self.next_revision, |revision| revision.max(self.next_revision));
                 self.notification = None;
             }
+
             let events = replica.with_log(|log| {
                 let StoreMachine { store, watchers, .. } = log.machine.as_mut();
                 store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
@@ -84,6 +85,7 @@ impl Watcher {
                 }
                 Ok::<_, CommandError>(events)
             })?;
+
             if !events.is_empty() {
                 return Ok(events);
             }

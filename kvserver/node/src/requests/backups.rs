@@ -40,6 +40,7 @@ impl Backups {
         if backups.len() >= MAX_BACKUPS {
             return Err(NodeError::Busy);
         }
+
         let parts = store.replica.with_log(SnapshotParts::begin).without_token_key();
         let revision = store.with_store(kv_store::Store::revision);
         backups.insert(
@@ -77,6 +78,7 @@ impl Backups {
             .filter(|backup| backup.parts_sent == parts_received)
             .ok_or_else(resume_error)?;
         (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
+
         if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
                 Ok(Some(part)) => {
@@ -88,6 +90,7 @@ impl Backups {
                 }
             }
         }
+
         let rest = backup.unsent_bytes.split_off(backup.unsent_bytes.len().min(MAX_PART_BYTES));
         let bytes = std::mem::replace(&mut backup.unsent_bytes, rest);
         Ok(Some(BackupPart { number: id, revision: backup.revision, bytes }))

@@ -21,6 +21,7 @@ impl Router {
         if required_kinds <= self.store()?.with_store(kv_store::Store::proven_kinds) {
             return Ok(());
         }
+
         let known = &self.known_commands;
         let is_supported = |server: &Server| {
             known.borrow().get(server).is_some_and(|kinds| *kinds >= required_kinds)
@@ -36,6 +37,7 @@ impl Router {
             }
         }))
         .await;
+
         let unconfirmed_members: Vec<Server> =
             others().filter(|member| !is_supported(member)).collect();
         if unconfirmed_members.is_empty() {

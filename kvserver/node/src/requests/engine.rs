@@ -130,6 +130,7 @@ impl Engine {
             Backend::Store(server) => server.request(caller, request).await,
             Backend::Lab(server) => server.request(request).await,
         };
+
         let outcome = match &response {
             Response::Done(_) => RequestOutcome::Done,
             Response::Refused { taken: false, .. } => RequestOutcome::Refused,

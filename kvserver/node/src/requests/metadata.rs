@@ -27,11 +27,13 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
             let from = read_value(replica, Self::NAME);
             let mut value = Self::read(replica);
             let result = change(&mut value)?;
+
             let json = serde_json::to_vec(&value).expect("the keys of the maps are text");
             let to = (value != Self::default()).then(|| json.into());
             if from == to {
                 return Ok(result);
             }
+
             let command = Command::SetMetadata { name: Self::NAME.to_owned(), from, to };
             let answer = execute(command).await?;
             if answer.is_ok_and(|answer| matches!(answer.done, Done::Txn(true, _))) {

@@ -57,6 +57,7 @@ impl Machine for NodeMachine {
             self.execute_entry(entry, request);
             return;
         }
+
         if self.recorder.is_enabled() {
             let LogEntry { index, bytes, .. } = entry;
             self.recorder.record(
@@ -78,6 +79,7 @@ impl Machine for NodeMachine {
             Some(DiskMachine::New) => return,
             None => panic!("no server has the snapshot at index {}", snap.index),
         };
+
         log.executed = restored.executed;
         log.machine.epoch = Epoch::Store;
         log.machine.store.replace_with(restored.machine);
@@ -129,8 +131,10 @@ impl NodeMachine {
             }
             _ => None,
         };
+
         let answer = self.store.execute_entry(term, entry);
         self.publish_auth();
+
         if self.recorder.is_enabled() {
             let operation_hash = xxh3_64(bytes);
             // The judge does not model permissions. It can skip a denied request, which has no
@@ -152,6 +156,7 @@ impl NodeMachine {
             };
             self.recorder.record(event, None, None);
         }
+
         self.meter.record_execution(index, kind, started_at);
         answer
     }

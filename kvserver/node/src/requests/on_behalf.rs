@@ -96,6 +96,7 @@ impl Router {
 /// deletion may have removed thousands of large values.
 fn omit_previous_if_too_large(mut events: Vec<Event>) -> Vec<Event> {
     const MAX_BYTES: usize = 8 << 20;
+
     if events.iter().map(Event::value_bytes).sum::<usize>() > MAX_BYTES {
         for event in &mut events {
             let (Event::Put(_, old) | Event::Delete(_, _, old)) = event;

@@ -114,6 +114,7 @@ pub(crate) async fn operate(
         Backend::Store(store) => return operate_store(engine, store, caller, call).await,
         Backend::Lab(lab) => lab,
     };
+
     let is_write = !call.is_get();
     let (client_id, last) = client_ids.take_local_id();
     let op = Op { client_id, op_id: last + 1 };
@@ -122,16 +123,19 @@ pub(crate) async fn operate(
         client_ids.idle_ids.borrow_mut().push((client_id, last));
         return Err(NodeError::TooLarge(error.to_string()));
     }
+
     let executed = is_write.then(|| lab.executed(op));
     let applied_before = engine.applied_index();
     let result = Box::pin(request_with_retries(engine, host, &request)).await;
     if result != Err(NodeError::Unknown) {
         client_ids.idle_ids.borrow_mut().push((client_id, op.op_id));
     }
+
     let outcome = result?;
     if is_too_long(&request.call, &outcome) {
         return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
     }
+
     let index = match executed {
         Some(executed) => {
             // This ensures that a subsequent read from this server sees the write. It usually takes
@@ -154,6 +158,7 @@ async fn operate_store(
 ) -> Result<OperationResult, NodeError> {
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
     request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
+
     let Some(result) = engine
         .run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT))
         .await
@@ -161,6 +166,7 @@ async fn operate_store(
         return Err(store.rejection_error());
     };
     let outcome = result.map_err(to_client_error)?;
+
     if is_too_long(&request.call, &outcome) {
         return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
     }
@@ -185,6 +191,7 @@ async fn request_with_retries(
             }
             Response::Refused { taken, .. } => may_be_applied |= taken,
         }
+
         if !may_be_applied {
             return Err(NodeError::NoLeader);
         }

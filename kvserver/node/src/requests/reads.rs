@@ -32,6 +32,7 @@ impl Router {
         let mut contacts: Vec<_> =
             engine.raft().heard().iter().map(|(server, progress)| (progress.at, *server)).collect();
         contacts.sort_unstable_by(|a, b| b.cmp(a));
+
         // Walk back from the most recent contact until those servers and this one form a majority.
         let mut quorum = BTreeSet::from([self.peers.me]);
         let mut quorum_time = now;
@@ -43,6 +44,7 @@ impl Router {
             quorum_time = time;
             quorum.insert(server);
         }
+
         now.saturating_sub(quorum_time).as_millis() as u64
     }
 
@@ -56,6 +58,7 @@ impl Router {
         if self.is_removed() {
             return Err(NodeError::Removed);
         }
+
         let Router { host, engine, .. } = self;
         if let Some(disk_state) = self.disk_fallback(consistency).await? {
             return Ok(read_local(
@@ -63,6 +66,7 @@ impl Router {
                 ReadInfo { consistency, index: disk_state.1, age_ms: None },
             ));
         }
+
         let deadline = host.now() + CONFIRMATION_TIMEOUT;
         // If another server forwarded the request, that server does the retrying.
         let was_forwarded = is_forwarded();
@@ -88,6 +92,7 @@ impl Router {
                 }
                 _ => {}
             }
+
             if was_forwarded || host.now() >= deadline {
                 return Err(NodeError::NoLeader);
             }
@@ -109,9 +114,11 @@ impl Router {
         {
             return Ok(None);
         }
+
         let disk_state = Box::pin(disk_copy.get(&engine.wal)).await;
         let disk_state = disk_state
             .map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
+
         // The caller was authorized by the users in memory, so that is all it may see if the disk
         // has others.
         let has_other_users = match (&disk_state.0, &engine.backend) {
@@ -132,6 +139,7 @@ impl Router {
         let local_target = |age_ms| {
             ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied_index(), age_ms })
         };
+
         if consistency == Consistency::Stale {
             let age = match leader {
                 Some(leader) if leader == self.peers.me => Some(self.leader_staleness_ms()),
@@ -139,6 +147,7 @@ impl Router {
             };
             return Ok(local_target(age));
         }
+
         match leader {
             Some(leader) if leader != self.peers.me => match &engine.backend {
                 // The server fetches only the leader's read index, and serves the read itself.

@@ -55,6 +55,7 @@ impl Router {
                     settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
                 age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
             });
+
             if let Some(revision) =
                 cutoff.filter(|_| server.replica.raft().state().role == Role::Leader)
             {

@@ -69,6 +69,7 @@ impl Snapshotter {
         let mut pending_snapshot: Option<Descriptor> = None;
         let mut last_reclaim = Instant::now();
         let mut last_error = String::new();
+
         loop {
             // Cannot fail, because this task also holds a sender.
             let _ = tokio::time::timeout(
@@ -76,6 +77,7 @@ impl Snapshotter {
                 requests.wait_for(|is_requested| *is_requested),
             )
             .await;
+
             wal.committed(engine.raft().state().commit_index);
             if self.engine.meter.is_leader.get() {
                 let progress = engine.raft().heard().into_iter();
@@ -85,6 +87,7 @@ impl Snapshotter {
                     self.engine.meter.metrics.record_round_trip(peer, progress.round_trip);
                 }
             }
+
             // When the disk is nearly full, the space used by deleted data is not freed until the
             // next snapshot.
             let is_low = wal.space().low
@@ -94,6 +97,7 @@ impl Snapshotter {
                 last_reclaim = Instant::now();
             }
             let is_urgent = *requested.borrow() || should_reclaim;
+
             if let Some(descriptor) = pending_snapshot
                 .take_if(|pending_snapshot| is_urgent || self.can_compact(pending_snapshot.index))
             {
@@ -144,6 +148,7 @@ impl Snapshotter {
             .as_ref()
             .and_then(|snapshot| split_snapshot(&snapshot.data).0)
             .map(Box::new);
+
         let upto = descriptor.index;
         tracing::info!(upto, "restarting to provide a snapshot that another server needs");
         wal.write(Write::Snapshot(descriptor.to_snap()));
@@ -151,6 +156,7 @@ impl Snapshotter {
         if let Err(error) = wal.sync().await {
             tracing::error!("cannot store a snapshot: {error}");
         }
+
         self.address_book.restart.notify_one();
         std::future::pending().await
     }
@@ -176,6 +182,7 @@ impl Snapshotter {
     async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
         let started_at = Instant::now();
         let raft = store.replica.raft();
+
         let (mut parts, applied) =
             store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
         let state = raft.state();
@@ -187,12 +194,14 @@ impl Snapshotter {
         if position.0 <= snapshot_index {
             return Ok(None);
         }
+
         let snapshots = self.engine.wal.snapshots();
         let mut file = run_blocking(move || snapshots.begin()).await??;
         while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.store))? {
             file = run_blocking(move || part.write(&mut file).map(|()| file)).await??;
         }
         let descriptor = run_blocking(move || file.finish(position.0, position.1)).await??;
+
         self.engine.meter.metrics.record_snapshot(started_at.elapsed());
         let Descriptor { index, length, .. } = descriptor;
         tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
@@ -206,6 +215,7 @@ impl Snapshotter {
         {
             return self.take_store_snapshot(store).await;
         }
+
         let started_at = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
         let commit_index = self.engine.raft().state().commit_index;
@@ -214,6 +224,7 @@ impl Snapshotter {
         let recorder = self.host.recorder();
         let is_traced = recorder.is_enabled();
         let is_lab = matches!(self.engine.backend, Backend::Lab(_));
+
         let write = run_blocking(move || -> io::Result<_> {
             let saved = disk.read().map_err(io::Error::other)?;
             let mut index = commit_index.min(saved.log.last_index());
@@ -225,16 +236,19 @@ impl Snapshotter {
             if index <= saved.log.base().0 {
                 return Ok(None);
             }
+
             let term = saved.log.term_at(index).unwrap_or(0);
             let mut machine = rebuild_machine(&saved, index, &snapshots)?;
             if is_lab {
                 machine.default_to_lab();
             }
             drop(saved);
+
             let digest = if is_traced { machine.digest() } else { 0 };
             let descriptor = snapshots.write(index, term, |out| machine.save(out))?;
             Ok(Some((descriptor, digest)))
         });
+
         let snapshot = write.await??;
         Ok(snapshot.map(|(descriptor, digest)| {
             let Descriptor { index, length, .. } = descriptor;
@@ -317,6 +331,7 @@ impl RaftInterceptor {
         if has_no_file(data) {
             return leader_client.make(context()).await.map_err(rpc_error);
         }
+
         let descriptor = Descriptor::decode(data).map_err(io::Error::other)?;
         let mut receiver = snapshots.receive(&descriptor)?;
         tracing::info!(
@@ -324,6 +339,7 @@ impl RaftInterceptor {
             bytes = descriptor.length,
             "fetching a snapshot from {leader}"
         );
+
         while receiver.offset() < descriptor.length {
             let response =
                 leader_client.piece(context(), descriptor.clone(), receiver.offset()).await;
@@ -331,6 +347,7 @@ impl RaftInterceptor {
             debug_assert!(chunk.len() <= CHUNK_BYTES);
             receiver = run_blocking(move || receiver.append(&chunk).map(|()| receiver)).await??;
         }
+
         let snap = descriptor.to_snap();
         let machine = run_blocking(move || {
             receiver.finish()?;

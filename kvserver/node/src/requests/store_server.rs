@@ -92,12 +92,14 @@ impl StoreServer {
         let StoreConnections { raft, replicas, leases, kv } = connections;
         let start_raft = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
         let replica = Replica::start(host.clone(), me, replicas, machine, start_raft)?;
+
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
         replica.set_space_check(move |command| {
             !wal.space().low || Entry::decode(command).frees_space()
         });
+
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let to_remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
         let peers = Rc::new(kv.into_iter().map(to_remote).collect());
@@ -110,6 +112,7 @@ impl StoreServer {
             me,
             peers,
         };
+
         host.spawn(Box::pin(server.clone().announce()));
         Ok(server)
     }
@@ -262,6 +265,7 @@ impl StoreServer {
                 }
                 None => {}
             }
+
             if self.host.now() >= deadline {
                 return not_applied(Refusal::NoQuorum);
             }
@@ -298,6 +302,7 @@ impl StoreServer {
         {
             return Ok(Err(error));
         }
+
         let _slot = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
         if let Command::Do(operation) = &command
             && operation.only_reads()
@@ -311,6 +316,7 @@ impl StoreServer {
                 store.execute_read_only(operation)
             }));
         }
+
         let entry = self.encode(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
@@ -318,6 +324,7 @@ impl StoreServer {
                 entry.len()
             )));
         }
+
         let now = self.host.now();
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
             Ok(EntryResult::Store(answer)) => Ok(answer),

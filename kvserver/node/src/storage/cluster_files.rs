@@ -86,6 +86,7 @@ pub(crate) fn read_marked_cluster(
     if let Some(marker) = markers.find(|marker| marker.is_set(dir)) {
         return Err(io::Error::other(marker.hint()));
     }
+
     let Some(text) = dir.read(MEMBERS_FILE)? else { return Ok(None) };
     let bad_line = || dir.invalid_line_error(MEMBERS_FILE, &text);
     let (names, service) = text.trim_end().split_once('\n').unwrap_or((&text, "lab"));

@@ -50,6 +50,7 @@ impl DataView for Machine {
         else {
             return;
         };
+
         let from = match after {
             Some(after) if after >= prefix => Bound::Excluded(after),
             _ => Bound::Included(prefix),

@@ -106,6 +106,7 @@ impl DiskMachine {
             }
             _ => self.default_to_lab(),
         }
+
         match self {
             DiskMachine::New => {}
             DiskMachine::Lab(machine) => kvserver::replay(machine, entry.bytes),
@@ -146,6 +147,7 @@ pub(crate) fn rebuild_machine(
         }
         None => DiskMachine::New,
     };
+
     // After a crash, the log may still contain entries that the snapshot covers.
     let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(saved.log.base().0);
     for index in covered + 1..=upto {

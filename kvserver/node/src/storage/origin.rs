@@ -159,6 +159,7 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
             "{folder} is not a copy; start {me} with `kvserver run`"
         )));
     }
+
     // An earlier version, which does not update this file, may have run since then.
     let last_incarnation = raft_wal::incarnation(&*dir.folder)?;
     if origin.last_clean_shutdown != Some(last_incarnation) {
@@ -170,6 +171,7 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
              Otherwise run `kvserver recover`"
         )));
     }
+
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != FILE) {
         let current_id =

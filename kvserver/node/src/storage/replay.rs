@@ -62,6 +62,7 @@ pub(crate) fn replay_committed(
         base
     };
     let upto = committed.saturating_sub(trailing_entries).max(min_index);
+
     let machine =
         if upto > 0 { Some(rebuild_machine(&saved, upto, &wal.snapshots())?) } else { None };
     if upto > base {
@@ -74,6 +75,7 @@ pub(crate) fn replay_committed(
         saved.snap =
             Some(Snap { index: upto, term, data: with_members(members.as_ref(), Vec::new()) });
     }
+
     let snapshot = saved.snap.clone().zip(machine);
     Ok((
         NodeStore {

@@ -64,6 +64,7 @@ impl History {
                     .iter()
                     .any(|version| version.modified == revision && version.value.is_none())
         };
+
         let compacted = self.head.compacted;
         let is_empty = !self.keys.iter().any(exists);
         let changes = self.changes(|versions| {
@@ -74,6 +75,7 @@ impl History {
                 old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
             current.into_iter().chain(new).collect()
         });
+
         changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
             value.append_to(&mut bytes);
             crc32c::crc32c_append(hash, &bytes)
@@ -90,11 +92,13 @@ impl History {
         {
             changes.push((marker, Value::Raw(Vec::new())));
         }
+
         let encode_lease = |(id, ttl): &(i64, i64)| {
             (id.to_be_bytes().to_vec(), Value::Raw(Lease { ID: *id, TTL: *ttl }.encode_to_vec()))
         };
         let mut leases: Bucket = leases.iter().map(encode_lease).collect();
         leases.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+
         // etcd has no gaps in its history, so it must compact everything up to the last one when it
         // starts.
         let gap_ends =
@@ -106,6 +110,7 @@ impl History {
         .into_iter()
         .filter(|(_, revision)| *revision > 0)
         .map(|(name, revision)| (name.into(), Value::Raw(revision_key(revision, 0, false))));
+
         let mut buckets = self.auth.as_ref().map(users::buckets).unwrap_or_default();
         buckets.extend([("key", changes), ("lease", leases), ("meta", meta.collect())]);
         Writer::new(buckets)
@@ -118,6 +123,7 @@ impl ServerContext {
     pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.scans.acquire().await.expect("the semaphore is never closed");
         self.authorize(Requirement::Root).await?;
+
         let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
         let mut keys = Vec::new();
         loop {
@@ -150,9 +156,11 @@ impl ServerContext {
         if self.replica()?.raft().state().leader_id.is_some() {
             self.catch_up().await?;
         }
+
         let (_permit, history) = self.history().await?;
         let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
         let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
+
         let mut remaining_bytes = database.size();
         let mut chunks = database.into_chunks();
         let mut hash = hmac_sha256::Hash::new();
@@ -167,6 +175,7 @@ impl ServerContext {
                 hash.update(&part);
                 (part, chunks, hash)
             };
+
             let part;
             (part, chunks, hash) = run_blocking(next_part).await.map_err(to_status)?;
             remaining_bytes -= part.len() as u64;
@@ -174,6 +183,7 @@ impl ServerContext {
                 .send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() })
                 .await?;
         }
+
         let blob = hash.finalize().to_vec().into();
         responses.send(SnapshotResponse { header: None, remaining_bytes, blob }).await
     }

@@ -39,6 +39,7 @@ impl EtcdSnapshot {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
         let corruption_error =
             || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
+
         // A database's size is a multiple of its page size.
         let (content, checksum) = file.split_at(file.len() - file.len() % 512);
         let has_checksum = !checksum.is_empty();
@@ -47,6 +48,7 @@ impl EtcdSnapshot {
         {
             return Err(corruption_error());
         }
+
         let database = Database::open(content).ok_or_else(corruption_error)?;
         if !database.has_bucket("key").ok_or_else(corruption_error)? {
             return Err(invalid(
@@ -54,10 +56,12 @@ impl EtcdSnapshot {
                  save`",
             ));
         }
+
         let mut store = read_store(&database).ok_or_else(corruption_error)?;
         if !bump_revision {
             store.set_metadata([(KEEP_REVISION.to_owned(), Bytes::default())].into());
         }
+
         let machine = StoreMachine { store: store.finish(), ..StoreMachine::default() };
         let mut backup = Vec::new();
         // This also drops the versions of a compaction that etcd had not finished.
@@ -87,10 +91,12 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
             head.compacted = head.compacted.max(parse_revision_key(value)?.0);
         }
     }
+
     for (_, value) in database.bucket("lease")? {
         let lease = Lease::decode(value).ok()?;
         head.leases.push((lease.ID, lease.TTL));
     }
+
     let mut keys: BTreeMap<Bytes, Vec<Version>> = BTreeMap::new();
     for (key, value) in database.bucket("key")? {
         let (modified, order, is_deletion) = parse_revision_key(key)?;
@@ -111,6 +117,7 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
             keys.entry((&pair.key).into()).or_default().push(version);
         }
     }
+
     head.revision = head.revision.max(head.compacted).max(1);
     let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     store.add(keys.into_iter().map(|(key, versions)| KeyHistory { key, versions }).collect());

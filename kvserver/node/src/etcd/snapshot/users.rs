@@ -16,6 +16,7 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
         (ENABLED_KEY, vec![auth.enabled.into()]),
         (REVISION_KEY, auth.revision.to_be_bytes().to_vec()),
     ];
+
     let role = |(name, permissions): (&String, &Vec<Permission>)| {
         let role = Role {
             name: name.clone(),
@@ -23,6 +24,7 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
         };
         (name.clone().into_bytes(), Value::Raw(role.encode_to_vec()))
     };
+
     let user = |(name, user): (&String, &auth::User)| {
         let record = User {
             name: name.clone(),
@@ -36,6 +38,7 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
         };
         (name.clone().into_bytes(), Value::Raw(record.encode_to_vec()))
     };
+
     vec![
         (
             "auth",
@@ -56,10 +59,12 @@ pub(super) fn read(database: &Database<'_>) -> Option<Auth> {
             _ => {}
         }
     }
+
     for (_, value) in database.bucket("authRoles")? {
         let role = Role::decode(value).ok()?;
         auth.roles.insert(role.name, role.keyPermission.iter().filter_map(permission).collect());
     }
+
     for (_, value) in database.bucket("authUsers")? {
         let User { name, password, roles, options } = User::decode(value).ok()?;
         let password =
@@ -69,6 +74,7 @@ pub(super) fn read(database: &Database<'_>) -> Option<Auth> {
             auth::User { password, password_revision: 1, roles: roles.into_iter().collect() },
         );
     }
+
     if auth.enabled || !auth.users.is_empty() || !auth.roles.is_empty() {
         // A lower revision means that there have never been any.
         auth.revision = auth.revision.max(2);

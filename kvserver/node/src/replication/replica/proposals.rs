@@ -104,6 +104,7 @@ impl<M: Machine> Replica<M> {
             let id =
                 RequestId { server: self.me.0, start: state.incarnation, number, answered_below };
             let entry = encode_entry(&id, command);
+
             let waiter = Waiter {
                 outcome,
                 entry,
@@ -115,6 +116,7 @@ impl<M: Machine> Replica<M> {
             state.waiters.insert(number, waiter);
             Registration { replica: self, number }
         };
+
         // Sending fails if the server has stopped.
         if self.proposals.send(registration.number).is_err() {
             return Outcome::Failed(RequestError::NoLeader);
@@ -134,6 +136,7 @@ impl<M: Machine> Replica<M> {
         let mut moved = Box::pin(self.raft().moved());
         // Fires at or before the earliest deadline or retry.
         let mut timer: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
+
         poll_fn(|cx| {
             loop {
                 let mut next_check = Duration::MAX;
@@ -146,15 +149,22 @@ impl<M: Machine> Replica<M> {
                 {
                     (timer, next_check) = (None, self.check_pending_requests());
                 }
+
+                // Send the queued requests in batches.
                 while let Poll::Ready(Some(first)) = queue.poll_recv(cx) {
                     let numbers =
                         std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
                     let (numbers, entries) = self.take_batch(numbers, &mut next_check);
                     in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
+
+                // Collect the results of earlier batches.
                 while let Poll::Ready(Some((numbers, results))) = in_flight.poll_next_unpin(cx) {
                     next_check = next_check.min(self.record_results(numbers, results));
                 }
+
+                // A new timer or `moved` future wakes this task only once it has been polled, so
+                // either one takes another pass.
                 if next_check < timer.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
                     timer = Some((next_check, self.host.sleep_until(next_check)));
                 } else if !has_moved {
@@ -175,6 +185,7 @@ impl<M: Machine> Replica<M> {
         let state = self.state.borrow();
         let mut batch = (Vec::new(), Vec::new());
         let mut bytes = 0;
+
         for (number, waiter) in
             numbers.filter_map(|number| Some((number, state.waiters.get(&number)?)))
         {
@@ -193,12 +204,14 @@ impl<M: Machine> Replica<M> {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
         let mut next_check = Duration::MAX;
+
         let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
         for (number, result) in numbers.into_iter().zip(results) {
             let Some(waiter) = state.waiters.get_mut(&number) else { continue };
             waiter.last_result = Some(result);
             waiter.may_be_applied |=
                 !matches!(result, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
+
             if result == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
@@ -217,6 +230,7 @@ impl<M: Machine> Replica<M> {
         let now = self.host.now();
         let mut next_check = Duration::MAX;
         let mut overdue_requests = Vec::new();
+
         for (number, waiter) in &mut state.waiters {
             let (deadline, error) = waiter.deadline();
             if deadline <= now {
@@ -230,6 +244,7 @@ impl<M: Machine> Replica<M> {
             }
             next_check = next_check.min(waiter.deadline);
         }
+
         for (number, error) in overdue_requests {
             state.complete(number, Outcome::Failed(error));
         }
@@ -269,9 +284,11 @@ impl<M: Machine> Replica<M> {
                 .map(|_| NotAccepted::NotLeader)
         };
         let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
+
         let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
         let mut results =
             self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
+
         let result = |refusal| match refusal {
             Some(refusal) => Err(refusal),
             None => results.next().ok_or(NotAccepted::Unknown)?.map_err(to_not_accepted),

@@ -63,6 +63,7 @@ impl<M: Machine> Replica<M> {
                 batch.extend(receiver.recv().await);
                 continue;
             };
+
             // A leader that has been replaced may never respond.
             let interruption =
                 select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
@@ -101,6 +102,7 @@ impl<M: Machine> Replica<M> {
         } else {
             ConfirmedBy::AnotherServer
         };
+
         let read_index = match leader {
             Ok(None) => self.confirm().await.map(|()| 0),
             Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
@@ -112,6 +114,7 @@ impl<M: Machine> Replica<M> {
             }
             Err(error) => Err(error),
         };
+
         match read_index {
             Ok(index) => self.wait_until_executed(index).await,
             Err(_) => self.host.sleep_until(self.host.now() + RETRY_DELAY).await,

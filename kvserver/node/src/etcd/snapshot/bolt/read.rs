@@ -40,6 +40,7 @@ impl<'a> Database<'a> {
                 && read_uint(meta, 4, 4)? == VERSION as usize;
             (is_known && stored_checksum == checksum(meta).to_le_bytes()).then_some(meta)
         };
+
         // bbolt falls back to the other header if one is invalid. A snapshot would then silently
         // lack its last writes.
         let first = read_meta(0)?;
@@ -77,6 +78,7 @@ impl<'a> Database<'a> {
         let mut pending = vec![root];
         // In a valid tree, no page occurs twice.
         let mut pages_left = self.file.len() / self.page_size;
+
         while let Some(page) = pending.pop() {
             let elements =
                 (0..read_uint(page, 10, 2)?).map(|index| PAGE_HEADER_BYTES + index * ELEMENT_BYTES);

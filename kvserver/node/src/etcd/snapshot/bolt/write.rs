@@ -95,6 +95,7 @@ impl Writer {
             {
                 (end, bytes) = (end + 1, bytes + entry_bytes);
             }
+
             let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
             level.push((
                 first_key,
@@ -103,6 +104,7 @@ impl Writer {
             start = end;
         }
         self.buckets.push(bucket);
+
         while level.len() > 1 {
             // bbolt panics when it rebalances a branch with a single child, so the children are
             // spread evenly.
@@ -144,6 +146,7 @@ impl Writer {
         let data_offset = |count: usize, index: usize, data: &[u8]| {
             ((count - index) * ELEMENT_BYTES + data.len()) as u32
         };
+
         let mut page;
         match node {
             TreeNode::Leaf(bucket, range) => {
@@ -175,6 +178,7 @@ impl Writer {
                 }
             }
         }
+
         page.append(&mut data);
         page
     }
