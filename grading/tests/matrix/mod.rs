@@ -40,9 +40,9 @@ fn the_matrix_is_formatted() {
 A digit: the scenario failed after this many seeds; + after more than nine;
 · it passed with all seeds; ? it gave no verdict.
 
-mutant                     seeds   wall  found by (scenarios)
-01-votes-twice                 1    4 s  E3 (2), scenario (1)
-02-a-very-long-name-of-a-m     –    4 s  SURVIVED; expected E3
+mutant                      seeds   wall  found by (scenarios)
+01-votes-twice                  1    4 s  E3 (2), scenario (1)
+02-a-very-long-name-of-a-m      –    4 s  SURVIVED; expected E3
 
 02-a-very-long-name-of-a-mutant: A server votes again in a term in which it has
 already voted. (§5.2) No scenario catches it, but E3 should.

@@ -19,6 +19,8 @@ mod sockets;
 mod stop;
 mod system;
 
+pub use settings::{SETTINGS, Setting};
+
 use std::fmt::Display;
 use std::process::ExitCode;
 

@@ -1,7 +1,7 @@
 //! Replays log records to restore the term, the vote, the entries and the snapshots.
 //!
 //! Invariants
-//! - `entries` contains the entries after `before`, without a gap.
+//! - `entries` contains the entries after `prev_entry`, without a gap.
 //! - Entries that the newest snapshot covers are kept until the end, because the older snapshot
 //!   needs them if the newest one is damaged.
 //!

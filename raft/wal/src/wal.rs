@@ -120,7 +120,7 @@ impl Wal {
     /// this host.
     ///
     /// # Errors
-    /// Fails in the same cases as [`open`](Wal::open).
+    /// Returns an error if the folder cannot be read or written, or its log is rejected.
     pub fn open_simulated(
         folder: Arc<dyn Folder>,
         identity: &Identity,

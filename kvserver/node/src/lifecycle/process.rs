@@ -2,7 +2,7 @@
 //! server asks for that.
 //!
 //! ```text
-//! loop { Process::open ─▶ Process::start ─▶ Running::interrupted or Running::drain ─▶ Process::stop }
+//! loop { Process::open ─▶ Process::start ─▶ RunningServer::wait_for_exit or drain ─▶ Process::stop }
 //! ```
 //!
 //! The caller drops all tasks between two rounds. Nothing here knows whether the machine is real or

@@ -10,15 +10,14 @@ pub(crate) mod environment;
 mod file;
 mod managed;
 mod plan;
-#[cfg(test)]
-mod reference;
 mod table;
 pub(crate) mod values;
 mod yaml;
 
 pub(crate) use managed::IDENTITY_FILE;
 pub(crate) use plan::Plan;
-pub(crate) use table::{Kind, SETTINGS, Setting};
+pub(crate) use table::Kind;
+pub use table::{SETTINGS, Setting};
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -54,14 +54,16 @@ impl Kind {
     }
 }
 
-pub(crate) struct Setting {
+/// One setting of the server.
+pub struct Setting {
     /// The name, prefixed with its section and a dot if it has a section.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     pub(crate) kind: Kind,
     /// The default value. If empty, the default depends on other settings, as described in the help
     /// text.
-    pub(crate) default: &'static str,
-    pub(crate) help: &'static str,
+    pub default: &'static str,
+    /// What it sets, in one sentence.
+    pub help: &'static str,
 }
 
 impl Setting {
@@ -85,7 +87,8 @@ const fn setting(
     Setting { name, kind, default, help }
 }
 
-pub(crate) const SETTINGS: [Setting; 39] = [
+/// All settings, in the order of the manual.
+pub const SETTINGS: [Setting; 39] = [
     setting(
         "id",
         Kind::Id,

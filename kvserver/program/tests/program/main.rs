@@ -2,6 +2,7 @@
 //! are in `e2e`.
 
 mod operators;
+mod reference;
 mod released;
 mod settings;
 mod single;

@@ -87,7 +87,7 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
 pub(super) fn guard(temporary_root: Option<OsString>) -> anyhow::Result<ExitCode> {
     SigSet::all().thread_block().context("cannot block signals")?;
     let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-    for root in &temporary_root {
+    if let Some(root) = &temporary_root {
         chroot::remove_temporary_root(root.as_ref());
     }
     killpg(Pid::from_raw(0), Signal::SIGKILL).context("cannot kill the program")?;

@@ -1,6 +1,6 @@
 //! Generates the manual's reference for the settings, and checks that it is current.
 
-use super::{SETTINGS, table::Setting};
+use raftlab_kvserver::{SETTINGS, Setting};
 
 const INTRODUCTION: &str = "\
 # Settings
