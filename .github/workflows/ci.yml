@@ -56,4 +56,5 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --locked --all-targets
       - run: cargo test --locked --no-fail-fast
+      - run: cargo test --locked --no-fail-fast --test e2e
       - run: cargo labs doctor --build

@@ -20,8 +20,8 @@ pub fn lines(
     file: &Path,
     all_results: &mut ResultsByPackage,
 ) -> Result<(), CliError> {
-    let mutants = corpus::mutants(&course.files)?;
-    let variants = corpus::variants(&course.files)?;
+    // Checking the edits takes a second, and a file usually has results of only one kind.
+    let (mut mutants, mut variants) = (Vec::new(), Vec::new());
     let mut origins = BTreeMap::new();
     let mut points = BTreeMap::new();
     for (number, line) in (1..).zip(read(file)?.lines()) {
@@ -52,6 +52,9 @@ pub fn lines(
                 points.extend(header.points);
             }
             Line::Mutant(line) => {
+                if mutants.is_empty() {
+                    mutants = corpus::mutants(&course.files)?;
+                }
                 let mutant = mutants
                     .iter()
                     .find(|mutant| mutant.id == line.id)
@@ -61,6 +64,9 @@ pub fn lines(
                 replace(results, origin(&line.package)?, result);
             }
             Line::Variant(line) => {
+                if variants.is_empty() {
+                    variants = corpus::variants(&course.files)?;
+                }
                 let variant = variants
                     .iter()
                     .find(|variant| variant.id == line.id)

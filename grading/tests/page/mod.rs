@@ -7,6 +7,7 @@ use grading::json_lines::{Header, Line, MutantLine, MutantVerdict, VariantLine, 
 use grading::page;
 use grading::results::{self, Results, ResultsByPackage, import};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 /// Creates a file with this text.
 fn temp_file(text: &str) -> (tempfile::TempDir, PathBuf) {
@@ -44,8 +45,11 @@ fn mutants() -> [MutantLine; 2] {
 }
 
 fn mutant_results() -> ResultsByPackage {
-    let lines = [Line::Matrix(header())].into_iter().chain(mutants().map(Line::Mutant));
-    with_lines(ResultsByPackage::new(), lines)
+    static RESULTS: LazyLock<ResultsByPackage> = LazyLock::new(|| {
+        let lines = [Line::Matrix(header())].into_iter().chain(mutants().map(Line::Mutant));
+        with_lines(ResultsByPackage::new(), lines)
+    });
+    RESULTS.clone()
 }
 
 fn variant(verdict: VariantVerdict) -> VariantLine {

@@ -220,8 +220,9 @@ fn stuck_runs_do_not_affect_others() {
     let reference =
         hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
     let names = "stuck_loop,stuck_lock,stuck_stack,stuck_memory,habit_rand";
+    let arguments = ["--names", names, "--seeds", "1", "--jobs", "5"];
     let concurrent =
-        run_machine_mode(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
+        run_machine_mode(&arguments, &[("RAFTLAB_TURN", TURN_LIMIT_MS)], traces.path());
     let concurrent: Hashes =
         hashes(concurrent).into_iter().filter(|((name, _), _)| name == "habit_rand").collect();
     assert!(!concurrent.is_empty(), "{concurrent:?}");

@@ -34,8 +34,9 @@ fn append_section(text: &mut String, habit: &Habit, source: &str) {
 
 /// Runs the habit's scenario and checks that it passes or fails as expected.
 fn run(habit: &Habit, traces: &Path) -> RunLine {
+    let arguments = ["--names", habit.scenario.name, "--seed", "0"];
     let run =
-        run_machine_mode(&["--names", habit.scenario.name, "--seed", "0"], &[], traces).remove(0);
+        run_machine_mode(&arguments, &[("RAFTLAB_TURN", super::TURN_LIMIT_MS)], traces).remove(0);
     let verdict = if habit.failure.is_some() { RunVerdict::Fail } else { RunVerdict::Pass };
     let kind = run.cause.as_ref().map(|cause| cause.kind);
     assert_eq!((run.verdict, kind), (verdict, habit.failure), "{:?}", run.report);
