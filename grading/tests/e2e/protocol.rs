@@ -6,6 +6,7 @@ use labrpc::process::free_addresses;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use toml_edit::DocumentMut;
 use tracecheck::schema::{Event, Line, Record, read_line};
 
 const TWO_PHASE_COMMIT: &str = "two-phase-commit";
@@ -26,9 +27,6 @@ labrpc = { path = 'KIT/labrpc' }
 serde = "1.0"
 tarpc = "0.38"
 tracing = "0.1"
-
-[profile.dev]
-debug = false
 "#;
 
 /// A change to one file, and what the report must then say.
@@ -87,6 +85,19 @@ const MISTAKES: [Mistake; 11] = [
         &["prints: red", "\\u{1b}[2J"]),
 ];
 
+/// Returns the project's manifest. It has the kit's settings for third-party crates, so that their
+/// builds are reused. The kit's own crates are built again anyway, and are not worth optimising.
+fn manifest(kit_manifest: &[u8]) -> String {
+    let mut kit: DocumentMut = String::from_utf8_lossy(kit_manifest).parse().expect("it is TOML");
+    let is_third_party = |name: &str| {
+        ["*", "crc32fast", "proc-macro2", "strsim", "tokio", "xxhash-rust"].contains(&name)
+    };
+    let packages = kit["profile"]["dev"]["package"].as_table_mut().expect("it is a table");
+    packages.retain(|name, _| is_third_party(name));
+    kit.retain(|key, _| key == "profile");
+    format!("{MANIFEST}{kit}")
+}
+
 struct Project {
     root: PathBuf,
     target: PathBuf,
@@ -110,7 +121,7 @@ impl Project {
             );
         }
         files.extend([
-            ("Cargo.toml".to_owned(), MANIFEST.into()),
+            ("Cargo.toml".to_owned(), manifest(&read("Cargo.toml")).into()),
             ("Cargo.lock".to_owned(), read("Cargo.lock")),
         ]);
         for (_, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".toml")) {
@@ -122,10 +133,7 @@ impl Project {
                 .into_bytes();
         }
         labs::files::mirror(&files, root).expect("the directory is writable");
-        Project {
-            root: root.to_owned(),
-            target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("protocol"),
-        }
+        Project { root: root.to_owned(), target: labs::targets::directory(kit_root) }
     }
 
     /// Runs a package's tests. Returns whether they pass, and the output without line breaks.
@@ -147,7 +155,7 @@ impl Project {
         fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
         let (passed, output) = self.test(package);
         assert!(!passed && !output.contains('\x1b'), "{new}");
-        for words in report.iter() {
+        for words in *report {
             assert!(output.contains(words), "the report lacks `{words}`");
         }
         fs::write(&path, correct_source).expect("the file is writable");
@@ -212,7 +220,7 @@ fn external_protocols_pass_and_their_bugs_are_reported() {
         assert!(passed && output.contains(result), "{package} does not pass");
     }
     project.check_processes();
-    for mistake in MISTAKES.iter() {
+    for mistake in &MISTAKES {
         project.check(mistake);
     }
 }

@@ -150,7 +150,8 @@ scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose lab
 labs: scenario tracecheck labrpc raftlab-table
 mutants: labs
 quiz: labs mutants scenario tracecheck
-chaos: kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
+kv-workload: kv-cluster kv-store labrpc raftlab-tokio
+chaos: kv-workload kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
 launch:
 testkit:
 raftlab-table:

@@ -22,7 +22,9 @@ pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binar
             let package = package(&std::fs::read_to_string(&dep_file).ok()?)?;
             let program = dep_file.with_extension(std::env::consts::EXE_EXTENSION);
             let modified = program.metadata().ok()?.modified().ok()?;
-            Some((modified, program, workspace.root.join(package)))
+            // The build directory may also have programs of deleted packages or other workspaces.
+            let package = Some(workspace.root.join(package)).filter(|folder| folder.is_dir())?;
+            Some((modified, program, package))
         })
         .collect();
     programs.sort();

@@ -20,8 +20,8 @@ const COURSE_ONLY_PATHS: [&str; 11] = [
     "CONTRIBUTING.md",
     "labs/COMMANDS.md",
 ];
-/// The one package among the kit's own tests that students run, as `cargo labs chaos`.
-const CHAOS_DIR: &str = "kvserver/tests/chaos/";
+/// The packages among the kit's own tests that students run, as `cargo labs chaos`.
+const CHAOS_DIRS: [&str; 2] = ["kvserver/tests/chaos/", "kvserver/tests/workload/"];
 /// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
@@ -34,7 +34,8 @@ pub(crate) fn select(course: &Files) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
     let is_selected = |path: &str| {
-        if let Some(relative_path) = path.strip_prefix(CHAOS_DIR) {
+        if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder))
+        {
             return !is_for_developers(relative_path);
         }
         let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));

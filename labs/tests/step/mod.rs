@@ -4,9 +4,9 @@ use labrpc::process::Process;
 use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::LazyLock;
 use testkit::browser::Browser;
 

@@ -418,7 +418,7 @@ fn every_call_reports_an_invalid_token_as_etcd_does(server: &AuthServer) {
 
 fn old_password_retries_do_not_block_a_valid_login(server: &AuthServer) {
     let passwords = ["last month's", "last year's"];
-    for password in passwords.iter() {
+    for password in &passwords {
         log_in(server, "ann", password);
     }
     std::thread::scope(|scope| {

@@ -72,10 +72,13 @@ impl Workload {
         self.servers.iter().map(SocketAddr::to_string)
     }
 
+    fn options(&self, timeout: Duration) -> Options {
+        Options { cluster: Some(self.header.run.name.clone()), timeout, ..Options::default() }
+    }
+
     /// Creates connections to the servers, with the given response timeout.
     fn cluster(&self, timeout: Duration) -> Cluster {
-        let cluster = Some(self.header.run.name.clone());
-        Cluster::new(self.addresses().collect(), Options { cluster, timeout, ..Options::default() })
+        Cluster::new(self.addresses().collect(), self.options(timeout))
     }
 }
 
@@ -154,9 +157,14 @@ pub(crate) async fn run_clients(
             phase.clone(),
         ));
     }
+    let servers = store_clients::Servers {
+        addresses: workload.addresses().collect(),
+        options: workload.options(Duration::from_secs(3)),
+    };
     let store_task = spawn_local(store_clients::run_clients(
-        Rc::new(workload.cluster(Duration::from_secs(3))),
+        servers,
         workload.key_prefix,
+        workload.seed,
         phase.clone(),
     ));
     while let Some(result) = clients.join_next().await {

@@ -57,7 +57,7 @@ fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<F
             "some keys could not be read at the end: {error}"
         )));
     }
-    findings.extend(final_reads.store.iter().flat_map(|observations| observations.judge()));
+    findings.extend(final_reads.store.clone());
     findings.push(match &final_reads.state {
         Ok((index, state)) => Finding::passed(format!(
             "every server holds the same {} keys as of entry {index}",

@@ -1,6 +1,6 @@
 //! After the clients have finished: reads every key, and compares the servers' data.
 
-use crate::store_clients;
+use crate::finding::Finding;
 use anyhow::{Result, anyhow, ensure};
 use kv_cluster::protocol::Consistency;
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
@@ -18,8 +18,8 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The final checks made after the clients have finished.
 #[derive(Debug)]
 pub(crate) struct FinalReads {
-    /// What the store clients observed.
-    pub(crate) store: Option<store_clients::Observations>,
+    /// The result of checking the store's workload.
+    pub(crate) store: Option<Finding>,
     /// Why a key could not be read.
     pub(crate) read_error: Option<String>,
     /// The data that every server holds and its applied index, or how the servers differ.

@@ -1,34 +1,22 @@
 //! The same requests through the server's own client and through etcd's protocol.
 
-use super::cluster::{Cluster, PASSWORD, put};
-use super::history::{Change, text};
+use super::cluster::{Cluster, PASSWORD};
 use bytes::Bytes;
 use kv_cluster::StoreClient;
-use kv_cluster::protocol::{Consistency, NodeError};
+use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::ANY_SERVER;
 use kv_node::etcd::messages as etcd;
-use kv_store::{
-    Answer, Command, CommandError, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Read,
-    Relation, Revision, Txn,
-};
+use kv_store::{Command, LeaseId, Revision};
 use kv_testing::etcd::Client;
+use kv_workload::{Change, Error, REQUEST_TIMEOUT, execute};
 use labrpc::context;
 use prost::Message;
 use std::fmt::Debug;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-const TIMEOUT: Duration = Duration::from_secs(4);
 const NOT_FOUND: u16 = 5;
 const PERMISSION_DENIED: u16 = 7;
-
-/// Why a request has no result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Error {
-    NoLease,
-    NotApplied,
-    Unknown,
-}
 
 /// A client's connection.
 #[allow(clippy::large_enum_variant, reason = "each client has only one or two")]
@@ -56,11 +44,12 @@ impl Etcd {
         let address =
             cluster.world.dice.pick(&cluster.member_machines()).settings.borrow().etcd.clone()?;
         let options = cluster.options(user);
-        let (socket, _) = timeout(TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?;
+        let (socket, _) =
+            timeout(REQUEST_TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?;
         let stream = match &options.tls {
-            Some(tls) => {
-                Box::new(timeout(TIMEOUT, tls.connect(socket, ANY_SERVER)).await.ok()?.ok()?)
-            }
+            Some(tls) => Box::new(
+                timeout(REQUEST_TIMEOUT, tls.connect(socket, ANY_SERVER)).await.ok()?.ok()?,
+            ),
             None => socket,
         };
         let mut connection =
@@ -85,23 +74,14 @@ impl Etcd {
         method: &str,
         request: impl Message,
     ) -> Result<T, Error> {
-        match timeout(TIMEOUT, self.client.call_with(method, &self.metadata(), &request)).await {
+        match timeout(REQUEST_TIMEOUT, self.client.call_with(method, &self.metadata(), &request))
+            .await
+        {
             Ok(Ok(response)) => Ok(response),
             Ok(Err((NOT_FOUND, _))) => Err(Error::NoLease),
             Ok(Err((PERMISSION_DENIED, _))) => Err(Error::NotApplied),
             _ => Err(Error::Unknown),
         }
-    }
-}
-
-async fn execute(client: &StoreClient, command: Command) -> Result<Answer, Error> {
-    let request =
-        async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
-    match client.cluster.send_once(Instant::now() + TIMEOUT, request).await {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(CommandError::NoLease)) => Err(Error::NoLease),
-        Err(NodeError::Unknown) => Err(Error::Unknown),
-        Ok(Err(_)) | Err(_) => Err(Error::NotApplied),
     }
 }
 
@@ -116,138 +96,6 @@ impl Api {
                 return Api::Etcd(connection);
             }
             sleep(Duration::from_millis(100)).await;
-        }
-    }
-
-    pub(super) async fn put(
-        &self,
-        key: &str,
-        value: &str,
-        lease: LeaseId,
-    ) -> Result<Revision, Error> {
-        match self {
-            Api::Native(client) => {
-                Ok(execute(client, Command::Do(put(key, value, lease))).await?.revision)
-            }
-            Api::Etcd(client) => {
-                let request = etcd::PutRequest {
-                    key: bytes(key),
-                    value: bytes(value),
-                    lease,
-                    ..Default::default()
-                };
-                Ok(revision(
-                    &client.call::<etcd::PutResponse>("etcdserverpb.KV/Put", request).await?.header,
-                ))
-            }
-        }
-    }
-
-    /// Also returns whether the key existed.
-    pub(super) async fn delete(&self, key: &str) -> Result<(Revision, bool), Error> {
-        match self {
-            Api::Native(client) => {
-                let delete =
-                    Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false });
-                let Answer { revision, done: result } =
-                    execute(client, Command::Do(delete)).await?;
-                Ok((revision, matches!(result, Done::Delete(1, _))))
-            }
-            Api::Etcd(client) => {
-                let request = etcd::DeleteRangeRequest { key: bytes(key), ..Default::default() };
-                let response: etcd::DeleteRangeResponse =
-                    client.call("etcdserverpb.KV/DeleteRange", request).await?;
-                Ok((revision(&response.header), response.deleted == 1))
-            }
-        }
-    }
-
-    /// Returns the revision of the read, and the key's last change.
-    pub(super) async fn get(
-        &self,
-        key: &str,
-        consistency: Consistency,
-    ) -> Result<(Revision, Option<Change>), Error> {
-        let make_change = |revision, value: &[u8]| Change {
-            revision,
-            key: key.to_owned(),
-            value: Some(text(value)),
-        };
-        match self {
-            Api::Native(client) => {
-                let answer = client.find(&Read::of(Keys::One(key.into())), consistency).await;
-                let Ok(Answer { revision, done: Done::Read(result) }) = answer else {
-                    return Err(Error::Unknown);
-                };
-                Ok((
-                    revision,
-                    result.pairs.first().map(|pair| make_change(pair.modified, &pair.value)),
-                ))
-            }
-            Api::Etcd(client) => {
-                let request = etcd::RangeRequest {
-                    key: bytes(key),
-                    serializable: consistency == Consistency::Stale,
-                    ..Default::default()
-                };
-                let response: etcd::RangeResponse =
-                    client.call("etcdserverpb.KV/Range", request).await?;
-                Ok((
-                    revision(&response.header),
-                    response.kvs.first().map(|pair| make_change(pair.mod_revision, &pair.value)),
-                ))
-            }
-        }
-    }
-
-    /// Writes the value if the key was last modified at this revision. Without a value, only
-    /// compares, in a nested transaction. Returns the revision, and whether the comparison held.
-    pub(super) async fn compare(
-        &self,
-        key: &str,
-        modified: Revision,
-        value: Option<&str>,
-    ) -> Result<(Revision, bool), Error> {
-        match self {
-            Api::Native(client) => {
-                let compare = vec![Compare {
-                    keys: Keys::One(key.into()),
-                    is: Relation::Equal,
-                    to: Operand::Modified(modified),
-                }];
-                let success = value.map(|value| put(key, value, 0)).into_iter().collect();
-                let txn = Txn { compare, success, failure: Vec::new() };
-                let Answer { revision, done: result } =
-                    execute(client, Command::Do(Operation::Txn(txn))).await?;
-                Ok((revision, matches!(result, Done::Txn(true, _))))
-            }
-            Api::Etcd(client) => {
-                let compare = vec![etcd::Compare {
-                    target: 2,
-                    key: bytes(key),
-                    mod_revision: modified,
-                    ..Default::default()
-                }];
-                let put = value.map(|value| etcd::PutRequest {
-                    key: bytes(key),
-                    value: bytes(value),
-                    ..Default::default()
-                });
-                let success =
-                    put.map(|put| etcd::RequestOp { request_put: Some(put), ..Default::default() });
-                let inner = etcd::TxnRequest {
-                    compare,
-                    success: success.into_iter().collect(),
-                    failure: Vec::new(),
-                };
-                let success =
-                    vec![etcd::RequestOp { request_txn: Some(inner), ..Default::default() }];
-                let response: etcd::TxnResponse = client
-                    .call("etcdserverpb.KV/Txn", etcd::TxnRequest { success, ..Default::default() })
-                    .await?;
-                let inner = response.responses[0].response_txn.as_ref();
-                Ok((revision(&response.header), inner.is_some_and(|inner| inner.succeeded)))
-            }
         }
     }
 
@@ -307,6 +155,102 @@ impl Api {
                 let response: etcd::LeaseTimeToLiveResponse =
                     client.call("etcdserverpb.Lease/LeaseTimeToLive", request).await?;
                 Ok(response.TTL >= 0)
+            }
+        }
+    }
+}
+
+impl kv_workload::Client for Api {
+    async fn put(&self, key: &str, value: &str, lease: LeaseId) -> Result<Revision, Error> {
+        match self {
+            Api::Native(client) => client.put(key, value, lease).await,
+            Api::Etcd(client) => {
+                let request = etcd::PutRequest {
+                    key: bytes(key),
+                    value: bytes(value),
+                    lease,
+                    ..Default::default()
+                };
+                Ok(revision(
+                    &client.call::<etcd::PutResponse>("etcdserverpb.KV/Put", request).await?.header,
+                ))
+            }
+        }
+    }
+
+    async fn delete(&self, key: &str) -> Result<(Revision, bool), Error> {
+        match self {
+            Api::Native(client) => client.delete(key).await,
+            Api::Etcd(client) => {
+                let request = etcd::DeleteRangeRequest { key: bytes(key), ..Default::default() };
+                let response: etcd::DeleteRangeResponse =
+                    client.call("etcdserverpb.KV/DeleteRange", request).await?;
+                Ok((revision(&response.header), response.deleted == 1))
+            }
+        }
+    }
+
+    async fn get(
+        &self,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<(Revision, Option<Change>), Error> {
+        match self {
+            Api::Native(client) => client.get(key, consistency).await,
+            Api::Etcd(client) => {
+                let request = etcd::RangeRequest {
+                    key: bytes(key),
+                    serializable: consistency == Consistency::Stale,
+                    ..Default::default()
+                };
+                let response: etcd::RangeResponse =
+                    client.call("etcdserverpb.KV/Range", request).await?;
+                Ok((
+                    revision(&response.header),
+                    response
+                        .kvs
+                        .first()
+                        .map(|pair| Change::put(pair.mod_revision, key, &pair.value)),
+                ))
+            }
+        }
+    }
+
+    /// With etcd's protocol, the comparison is in a nested transaction.
+    async fn compare(
+        &self,
+        key: &str,
+        modified: Revision,
+        value: Option<&str>,
+    ) -> Result<(Revision, bool), Error> {
+        match self {
+            Api::Native(client) => client.compare(key, modified, value).await,
+            Api::Etcd(client) => {
+                let compare = vec![etcd::Compare {
+                    target: 2,
+                    key: bytes(key),
+                    mod_revision: modified,
+                    ..Default::default()
+                }];
+                let put = value.map(|value| etcd::PutRequest {
+                    key: bytes(key),
+                    value: bytes(value),
+                    ..Default::default()
+                });
+                let success =
+                    put.map(|put| etcd::RequestOp { request_put: Some(put), ..Default::default() });
+                let inner = etcd::TxnRequest {
+                    compare,
+                    success: success.into_iter().collect(),
+                    failure: Vec::new(),
+                };
+                let success =
+                    vec![etcd::RequestOp { request_txn: Some(inner), ..Default::default() }];
+                let response: etcd::TxnResponse = client
+                    .call("etcdserverpb.KV/Txn", etcd::TxnRequest { success, ..Default::default() })
+                    .await?;
+                let inner = response.responses[0].response_txn.as_ref();
+                Ok((revision(&response.header), inner.is_some_and(|inner| inner.succeeded)))
             }
         }
     }

@@ -1,22 +1,21 @@
 //! The clients that write, read and watch keys, and those that test permissions.
 
-use super::api::{Api, Error, Etcd, bytes};
-use super::cluster::{Cluster, GUEST, failure};
-use super::history::{Change, Claim, text};
+use super::api::{Api, Etcd, bytes};
+use super::cluster::{Cluster, GUEST, failure, violated};
 use super::{locks, spawn_client};
 use crate::world::Machine;
-use kv_cluster::Failure;
 use kv_cluster::auth::AuthRequest;
-use kv_cluster::protocol::{ClientIdLease, Consistency, Events};
+use kv_cluster::protocol::{ClientIdLease, Consistency};
 use kv_node::etcd::messages as etcd;
+use kv_store::Keys;
 use kv_store::auth::{Access, AuthChange, Permission, ROOT};
-use kv_store::{Keys, Revision};
+use kv_workload::{Change, Client, Environment, History, Watcher, text};
 use kvclient::Patience;
 use kvclient::protocol::KvCall;
 use labrpc::context;
-use labrpc::schema::Node;
+use labrpc::schema::{Node, Stamp};
 use scenario::ScenarioResult;
-use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -60,113 +59,33 @@ pub(super) async fn stop(cluster: &Cluster) -> ScenarioResult {
     Ok(())
 }
 
-impl Cluster {
-    /// Waits for up to so many milliseconds. Returns whether the client should go on.
-    pub(super) async fn pause_randomly(&self, max_ms: u64) -> bool {
-        sleep(Duration::from_millis(self.world.dice.draw(0..=max_ms))).await;
+impl Environment for Cluster {
+    type Client = Api;
+
+    async fn connect(&self) -> Api {
+        Api::connect(self, ROOT).await
+    }
+
+    async fn pause_randomly(&self, max_ms: u64) -> bool {
+        sleep(Duration::from_millis(self.draw(0..=max_ms))).await;
         !self.is_stopping.get()
+    }
+
+    fn draw(&self, range: RangeInclusive<u64>) -> u64 {
+        self.world.dice.draw(range)
+    }
+
+    fn note(&self, line: String) -> Stamp {
+        self.world.note(line)
+    }
+
+    fn history(&self) -> &History {
+        &self.history
     }
 }
 
 async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
-    let world = &cluster.world;
-    let history = &cluster.history;
-    let mut apis = [Api::connect(&cluster, ROOT).await, Api::connect(&cluster, ROOT).await];
-    let mut mod_revisions = BTreeMap::<String, Revision>::new();
-    let mut count = 0;
-    // A request right after another one is the most likely to find a server that is behind.
-    while cluster.pause_randomly(world.dice.pick(&[0, 500])).await {
-        count += 1;
-        let key = format!("{PREFIX}{}", world.dice.draw(1..=3));
-        let value = format!("c{client}/{count}");
-        let api = &mut apis[count % 2];
-        let floor = history.floor();
-        let last_modified = mod_revisions.get(&key).copied().unwrap_or(0);
-        let write_claim = |revision, value: Option<&String>| {
-            Claim::Written(Change { revision, key: key.clone(), value: value.cloned() })
-        };
-        let compare_claim = |revision, is_equal| Claim::Compared {
-            key: key.clone(),
-            revision,
-            modified: last_modified,
-            is_equal,
-        };
-        let state_claim = |(revision, last)| Claim::State { key: key.clone(), revision, last };
-        let kind = world.dice.pick(&[
-            "put",
-            "put",
-            "swap",
-            "compare",
-            "get",
-            "get",
-            "get stale",
-            "delete",
-        ]);
-        let result = match kind {
-            "put" => {
-                let response = api.put(&key, &value, 0).await;
-                response.map(|revision| (revision, vec![write_claim(revision, Some(&value))]))
-            }
-            "swap" | "compare" => {
-                let response =
-                    api.compare(&key, last_modified, (kind == "swap").then_some(&value)).await;
-                response.map(|response| match response {
-                    (revision, true) if kind == "swap" => (
-                        revision,
-                        vec![
-                            write_claim(revision, Some(&value)),
-                            compare_claim(revision - 1, true),
-                        ],
-                    ),
-                    (revision, is_equal) => (
-                        revision,
-                        vec![compare_claim(revision, is_equal), Claim::AtMost(value.clone(), 0)],
-                    ),
-                })
-            }
-            "delete" => api.delete(&key).await.map(|(revision, existed)| {
-                (
-                    revision,
-                    vec![if existed {
-                        write_claim(revision, None)
-                    } else {
-                        state_claim((revision, None))
-                    }],
-                )
-            }),
-            _ => {
-                let consistency =
-                    if kind == "get" { Consistency::Strong } else { Consistency::Stale };
-                api.get(&key, consistency)
-                    .await
-                    .map(|response| (response.0, vec![state_claim(response)]))
-            }
-        };
-        let outcome = result.as_ref().map_or_else(
-            |error| format!("{error:?}"),
-            |(revision, _)| format!("revision {revision}"),
-        );
-        let at = world.note(format!("{kind} {key} ({value}): {outcome}"));
-        match result {
-            Ok((revision, claims)) => {
-                let is_write = matches!(claims[0], Claim::Written(_));
-                if kind != "get stale" {
-                    history.observe(floor, revision, is_write, at)?;
-                }
-                if is_write {
-                    mod_revisions.insert(key.clone(), revision);
-                }
-                for claim in claims {
-                    history.claim(claim, at);
-                }
-            }
-            Err(error) => {
-                history.claim(Claim::AtMost(value, usize::from(error == Error::Unknown)), at);
-                *api = Api::connect(&cluster, ROOT).await;
-            }
-        }
-    }
-    Ok(())
+    kv_workload::use_keys(&*cluster, PREFIX, client).await.map_err(violated)
 }
 
 /// Uses the labs' protocol, whose operations the judge checks.
@@ -196,39 +115,13 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
 
 /// Watches the keys, and resumes after every interruption, with either protocol.
 async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
-    let mut from = cluster.history.floor().revision + 1;
+    let mut watcher = Watcher::new(&*cluster, PREFIX);
     while cluster.pause_randomly(200).await {
-        let claim = |from: &mut Revision, to: Revision, changes: Vec<Change>| {
-            let at = cluster
-                .world
-                .note(format!("watch: {} events in revisions {from} to {to}", changes.len()));
-            cluster
-                .history
-                .claim(Claim::Watched { prefix: PREFIX.to_owned(), from: *from, to, changes }, at);
-            *from = (to + 1).max(*from);
-        };
-        match Api::connect(&cluster, ROOT).await {
-            Api::Native(client) => {
-                for _ in 0..10 {
-                    match client
-                        .events(&Keys::with_prefix(PREFIX.as_bytes()), Some(from), 1_000)
-                        .await
-                    {
-                        Ok(Events { events, next }) => {
-                            claim(&mut from, next - 1, events.iter().map(Change::from).collect())
-                        }
-                        // The operator has compacted the history.
-                        Err(Failure::No(_)) => from = cluster.history.floor().revision + 1,
-                        Err(_) => break,
-                    }
-                }
-            }
+        match cluster.connect().await {
+            Api::Native(client) => watcher.poll(&client).await,
             Api::Etcd(client) => {
-                _ = timeout(
-                    Duration::from_secs(4),
-                    watch_stream(&cluster, &client, &mut from, claim),
-                )
-                .await
+                _ = timeout(Duration::from_secs(4), watch_stream(&cluster, &client, &mut watcher))
+                    .await;
             }
         }
     }
@@ -238,22 +131,21 @@ async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
 async fn watch_stream(
     cluster: &Cluster,
     client: &Etcd,
-    from: &mut Revision,
-    claim: impl Fn(&mut Revision, Revision, Vec<Change>),
+    watcher: &mut Watcher<'_, Cluster>,
 ) -> Option<()> {
     let mut stream =
         client.client.try_open("etcdserverpb.Watch/Watch", &client.metadata()).await.ok()?;
     let create = etcd::WatchCreateRequest {
         key: bytes(PREFIX),
         range_end: bytes("key0"),
-        start_revision: *from,
+        start_revision: watcher.from,
         ..Default::default()
     };
     stream.send_message(&etcd::WatchRequest { create_request: Some(create), ..Default::default() });
     loop {
         let response: etcd::WatchResponse = stream.next().await.ok()??;
         if response.compact_revision > 0 {
-            *from = cluster.history.floor().revision + 1;
+            watcher.skip_ahead();
         }
         let to_change = |event: &etcd::Event| {
             let pair = event.kv.clone().unwrap_or_default();
@@ -266,10 +158,10 @@ async fn watch_stream(
         let changes: Vec<Change> = response.events.iter().map(to_change).collect();
         match changes.last() {
             _ if response.canceled => return None,
-            Some(last) => claim(from, last.revision, changes),
+            Some(last) => watcher.receive(last.revision, changes),
             // A progress notification promises that nothing is missing up to its revision.
             None if !response.created => {
-                claim(from, super::api::revision(&response.header), changes)
+                watcher.receive(super::api::revision(&response.header), changes)
             }
             None => {}
         }

@@ -1,6 +1,5 @@
 //! The cluster under test, as its operator knows it.
 
-use super::history::History;
 use crate::certificates::Certificates;
 use crate::world::{Machine, World, settings};
 use adversary::{Adversary, Dice};
@@ -9,7 +8,8 @@ use kv_cluster::protocol::{Consistency, NodeError, NodeStatus};
 use kv_cluster::{NodeClient, Options, StoreClient};
 use kv_node::Settings;
 use kv_store::auth::{AuthChange, ROOT, Secret};
-use kv_store::{Command, Keys, Operation, Put, Read};
+use kv_store::{Command, Keys, Read};
+use kv_workload::{History, Violation, put};
 use labrpc::context;
 use labrpc::schema::Stamp;
 use scenario::{Expectation, ScenarioResult, unmet};
@@ -77,13 +77,10 @@ pub(super) fn failure(
     unmet("the operators' manual", message, expected, witnesses)
 }
 
-pub(super) fn put(key: &str, value: &str, lease: i64) -> Operation {
-    Operation::Put(Put {
-        key: key.into(),
-        value: Some(value.into()),
-        lease: Some(lease),
-        previous: false,
-    })
+/// Converts the result of a shared check.
+pub(super) fn violated(violation: Violation) -> Expectation {
+    let failure = failure(violation.message, violation.expected, violation.witnesses);
+    if violation.loses_data { failure.losing_data() } else { failure }
 }
 
 impl Cluster {
@@ -94,7 +91,7 @@ impl Cluster {
             adversary,
             setup,
             certificates: setup.has_tls.then(Certificates::new),
-            history: History::default(),
+            history: History::new("", 1),
             members: RefCell::new((1..=setup.size).collect()),
             next_machine: Cell::new(setup.size + 1),
             is_stopping: Cell::new(false),
@@ -308,8 +305,10 @@ impl Cluster {
         while self.history.last() < revision {
             let fetch_events =
                 async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
-            self.history.extend(self.retry("read the history", fetch_events).await?)?;
+            self.history
+                .extend(&self.retry("read the history", fetch_events).await?)
+                .map_err(violated)?;
         }
-        self.history.check_claims()
+        self.history.check_claims().map_err(violated)
     }
 }

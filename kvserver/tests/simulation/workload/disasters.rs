@@ -1,11 +1,12 @@
 //! The end of some runs: most or all machines are lost, and the operator builds a new cluster from
 //! what is left. The power can fail at any write on the way.
 
+use super::cluster::violated;
 use super::cluster::{Cluster, failure};
-use super::history::{Change, text};
 use crate::world::Machine;
 use kv_cluster::protocol::Consistency;
 use kv_store::{Done, Keys, Read, Revision};
+use kv_workload::{Change, text};
 use scenario::ScenarioResult;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -105,7 +106,7 @@ impl Cluster {
             let answer = self.retry("read the keys", attempt).await?;
             let at =
                 self.world.note(format!("{} has revision {}", machine.node(), answer.revision));
-            self.history.observe(floor, answer.revision - 1, false, at)?;
+            self.history.observe(floor, answer.revision - 1, false, at).map_err(violated)?;
             let Done::Read(actual) = answer.done else { unreachable!("a read returns pairs") };
             let actual: Vec<_> = actual
                 .pairs

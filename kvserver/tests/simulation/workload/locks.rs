@@ -1,18 +1,16 @@
 //! The clients that hold leases and locks.
 
-use super::api::{Api, Error, Etcd, bytes};
+use super::api::{Api, Etcd, bytes};
 use super::cluster::{Cluster, failure};
-use super::history::{Claim, text};
-use kv_cluster::lock::{LockRequest, with_lock};
 use kv_cluster::protocol::Consistency;
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::ROOT;
 use kv_store::{Done, Keys, LeaseId, Read};
+use kv_workload::{Client, Environment, Error, critical_section, hold_lock, text};
 use scenario::ScenarioResult;
-use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 const LOCK: &str = "lock";
 const TTL_SECONDS: i64 = 2;
@@ -78,11 +76,6 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
 /// client's key instead.
 pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     let prefix = format!("{LOCK}/");
-    let critical_section = async |key: &[u8]| {
-        let at = cluster.world.note(format!("holds the lock with key {}", text(key)));
-        cluster.history.claim(Claim::Locked { prefix: prefix.clone(), key: text(key) }, at);
-        cluster.pause_randomly(700).await;
-    };
     let mut lease = LeaseId::from(client) * 100_000;
     while cluster.pause_randomly(500).await {
         match Api::connect(&cluster, ROOT).await {
@@ -97,40 +90,22 @@ pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> Scena
                     cluster.world.note(format!("delete {}: {result:?}", text(&victim.key)));
                 }
             }
-            Api::Native(client) => {
-                let request =
-                    LockRequest { name: LOCK, seconds: 3, timeout: Some(Duration::from_secs(3)) };
-                let hold = with_lock(
-                    &client,
-                    request,
-                    ("the lock", ""),
-                    pending(),
-                    async |position, _| {
-                        critical_section(&position.key).await;
-                        Ok(())
-                    },
-                );
-                let _ = timeout(Duration::from_secs(8), hold).await;
-            }
+            Api::Native(client) => hold_lock(&*cluster, &client, LOCK).await,
             Api::Etcd(client) => {
                 lease += 1;
-                let _ = lock_through_etcd(&client, lease, &critical_section).await;
+                let _ = lock_through_etcd(&cluster, &client, lease).await;
             }
         }
     }
     Ok(())
 }
 
-async fn lock_through_etcd(
-    client: &Etcd,
-    lease: LeaseId,
-    work: impl AsyncFn(&[u8]),
-) -> Result<(), Error> {
+async fn lock_through_etcd(cluster: &Cluster, client: &Etcd, lease: LeaseId) -> Result<(), Error> {
     let grant = etcd::LeaseGrantRequest { ID: lease, TTL: TTL_SECONDS };
     client.call::<etcd::LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", grant).await?;
     let lock: etcd::LockResponse =
         client.call("v3lockpb.Lock/Lock", etcd::LockRequest { name: bytes(LOCK), lease }).await?;
-    work(&lock.key).await;
+    critical_section(cluster, LOCK, &lock.key).await;
     client
         .call::<etcd::UnlockResponse>("v3lockpb.Lock/Unlock", etcd::UnlockRequest { key: lock.key })
         .await

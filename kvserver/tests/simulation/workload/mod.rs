@@ -1,6 +1,6 @@
 //! One scenario that does everything at random: `clients` use the store through both protocols
-//! (`api`), and an `operator` changes the cluster, while the adversary attacks. `history` checks
-//! every response, and `disasters` ends some runs by rebuilding the cluster.
+//! (`api`), and an `operator` changes the cluster, while the adversary attacks. `kv_workload`
+//! checks every response, and `disasters` ends some runs by rebuilding the cluster.
 //!
 //! Each seed chooses its own settings, clients and faults, so that one kind does not hide the
 //! effects of another.
@@ -9,7 +9,6 @@ mod api;
 mod clients;
 mod cluster;
 mod disasters;
-mod history;
 mod locks;
 mod operator;
 

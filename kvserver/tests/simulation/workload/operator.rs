@@ -1,9 +1,11 @@
 //! What operators do to a running cluster, including the mistakes that the servers must refuse.
 
-use super::cluster::{Cluster, SPARE_MACHINES, failure, put};
+use super::cluster::violated;
+use super::cluster::{Cluster, SPARE_MACHINES, failure};
 use crate::world::{MAX_MACHINES, Machine, Phase};
 use kv_cluster::{NodeClient, Options, StoreClient};
 use kv_store::Command;
+use kv_workload::put;
 use labrpc::context;
 use labrpc::schema::Server;
 use scenario::ScenarioResult;
@@ -207,7 +209,7 @@ impl Cluster {
         };
         let (bytes, revision) = self.retry("back up the store", attempt).await?;
         let at = self.world.note(format!("backup: revision {revision}"));
-        self.history.observe(floor, revision, false, at)?;
+        self.history.observe(floor, revision, false, at).map_err(violated)?;
         self.backup.replace(Some((bytes, revision)));
         Ok(())
     }

@@ -85,8 +85,8 @@ pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
             .take()
             .expect("the connections are taken only once");
         assert!(!connections.is_empty() && !import_thread.is_finished(), "no response was dropped");
-        for stream in connections.iter() {
-            stream.shutdown(Shutdown::Both);
+        for stream in &connections {
+            let _ = stream.shutdown(Shutdown::Both);
         }
         assert_eq!(
             import_thread.join().expect("the process exits").2,
@@ -152,8 +152,8 @@ pub(crate) fn a_single_write_is_retried_on_another_member_and_applied_once(clust
                 .replace(Vec::new())
                 .unwrap_or_default();
             assert!(!connections.is_empty(), "no response was dropped");
-            for stream in connections.iter() {
-                stream.shutdown(Shutdown::Both);
+            for stream in &connections {
+                let _ = stream.shutdown(Shutdown::Both);
             }
         });
         assert_eq!(cluster.ok(&["get", "k"]), "newer\n");

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader};
 /// Disables authentication as root, and deletes these users.
 fn remove_users(cluster: &Cluster, root_password: &str, names: &[&str]) {
     cluster.ok(&["--user", &format!("root:{root_password}"), "auth", "disable"]);
-    for name in names.iter() {
+    for name in names {
         cluster.ok(&["user", "delete", name]);
     }
 }

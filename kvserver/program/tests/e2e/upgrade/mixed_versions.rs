@@ -204,7 +204,7 @@ pub(super) fn run_under_load(
             writers.map(|(key, writer)| (key, writer.join().expect("every append succeeds")));
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         for (key, value) in expected {
-            for kv in clients.iter() {
+            for kv in &clients {
                 check(kv, key, &value);
             }
         }
