@@ -1,66 +1,15 @@
-//! Invalid command lines produce one sentence on standard error and exit code 2, and nothing is
-//! built.
+//! Starts the program. The other errors of its command line are tested in `e2e`.
 
-use crate::root;
-use std::path::Path;
 use std::process::Command;
-
-/// Returns the exit code and standard error.
-fn kit(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_kit")).args(arguments).current_dir(directory).output();
-    let output = output.expect("the command starts");
-    assert!(output.stdout.is_empty() || output.status.success());
-    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
-}
-
-#[test]
-fn errors_are_one_sentence() {
-    for (arguments, expected) in [
-        (
-            &["mutants", "--seeds", "0"][..],
-            "the number of seeds must be a whole number of at least 1",
-        ),
-        (&["mutants", "--jobs", "-1"], "the number of jobs must be a whole number of at least 1"),
-        (&["mutants", "--only", "votes"], "unknown mutant `votes`; "),
-        (&["mutants", "--only", "9999"], "unknown mutant `9999`; valid names range from 01-"),
-        (&["mutants", "--format", "xml"], "possible values: human, json"),
-        (
-            &["page", "--package", "raftkv"],
-            "no results for `raftkv`; packages with results: kvserver and raft",
-        ),
-        (&["page", "--matrix", "gone.jsonl"], "cannot read gone.jsonl: "),
-        (
-            &["page", "--matrix", "README.md"],
-            "README.md is not the output of `cargo kit … --format json`: line 1",
-        ),
-        (&["page", "--check", "--soak", "x"], "cannot be used with"),
-        (&["page", "--check", "--out", "gone.md"], "cannot read gone.md: "),
-        (
-            &["reports", "--only", "60-heartbeat-timer-runs-on"],
-            "60-heartbeat-timer-not-stopped is declared equivalent to the reference",
-        ),
-        (
-            &["reports", "--check", "--only", "03"],
-            "create it with `cargo kit reports --only 03-any-log-wins`",
-        ),
-        (&["mutant"], "a similar subcommand exists: 'mutants'"),
-    ] {
-        let (code, output) = kit(arguments, root());
-        assert!(
-            code == Some(2)
-                && output.starts_with("error: ")
-                && output.to_lowercase().contains(&expected.to_lowercase()),
-            "{arguments:?}: {output}"
-        );
-    }
-}
 
 #[test]
 fn a_workspace_is_required() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (code, output) = kit(&["mutants"], directory.path());
-    assert_eq!(code, Some(2), "{output}");
+    let mut kit = Command::new(env!("CARGO_BIN_EXE_kit"));
+    let result = kit.arg("mutants").current_dir(&directory).output().expect("the command starts");
+    let output = String::from_utf8_lossy(&result.stderr);
+    assert!(result.stdout.is_empty());
+    assert_eq!(result.status.code(), Some(2), "{output}");
     assert!(
         output.starts_with("error: no Cargo.toml in this directory or any parent directory"),
         "{output}"

@@ -1,5 +1,6 @@
-//! The tests of the kit that run Cargo.
+//! The tests of the kit that run Cargo or `kit`.
 
+mod cli;
 mod protocol;
 
 use grading::book::tables;

@@ -1,5 +1,5 @@
 //! Tests of the commands that run scenarios, on a generated suite: `soak`, `stress`, `shrink`,
-//! `replay` and `watch`.
+//! `replay` and `watch`. `step` uses a browser and the test program of lab 2.
 //!
 //! This program has two roles. Started directly, it is the test suite. Started by a command with
 //! `RAFTLAB_SUITE` set, it is a test program with simple scenarios.
@@ -9,6 +9,7 @@ extern crate scenario_fixtures;
 
 mod seeds;
 mod shrunk;
+mod step;
 mod suite;
 // Uses a shell script in place of cargo.
 #[cfg(unix)]
@@ -29,7 +30,20 @@ fn main() -> ExitCode {
     let tests = seeds::TESTS.iter().chain(shrunk::TESTS);
     #[cfg(unix)]
     let tests = tests.chain(watch::TESTS);
-    scenario::main(&[], tests.map(scenario_fixtures::extra_test).collect())
+    let to_test = |&(name, test): &(&str, fn())| -> testkit::Test {
+        (name.trim_start_matches("e2e::").to_owned(), Box::new(test))
+    };
+    let browser_tests = testkit::tests![
+        step::an_election_can_be_played_and_explained,
+        step::an_impossible_step_is_explained_and_not_added,
+        step::a_scripted_test_needs_no_seed,
+        step::a_lost_message_is_sent_again,
+        step::the_next_step_answers_a_question,
+        step::automatic_play_has_the_selected_faults_and_is_reproducible,
+        step::nothing_is_obscured_on_a_small_screen,
+        step::requests_with_a_wrong_path_or_host_are_rejected,
+    ];
+    testkit::run(tests.map(to_test).chain(browser_tests).collect())
 }
 
 /// Runs a `cargo labs` command on the generated suite.
