@@ -92,6 +92,7 @@ impl StoreMachine {
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
         let current = (required_access(call) == Access::ReadWrite).then(|| self.store.value(&key));
         let current = current.flatten().cloned().unwrap_or_default();
+        let refused = KvOutcome::Swapped { swapped: false };
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },
             KvCall::Put { value, .. } => (value.into(), KvOutcome::Done {}),
@@ -99,14 +100,14 @@ impl StoreMachine {
                 if key.len() + current.len() + value.len() > MAX_VALUE_BYTES
                     && !current.is_empty() =>
             {
-                return KvOutcome::Swapped { swapped: false };
+                return refused;
             }
             KvCall::Append { value, .. } => {
                 (Bytes::from([&*current, value.as_bytes()].concat()), KvOutcome::Done {})
             }
             KvCall::Delete { .. } => (Bytes::default(), KvOutcome::Done {}),
             KvCall::Cas { from, .. } if *current != *from.as_bytes() => {
-                return KvOutcome::Swapped { swapped: false };
+                return refused;
             }
             KvCall::Cas { to, .. } => (to.into(), KvOutcome::Swapped { swapped: true }),
         };

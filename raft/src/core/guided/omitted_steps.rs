@@ -30,7 +30,8 @@ impl Core {
             self.log.members_at(last).is_some_and(|(index, _)| *index > self.commit);
         let own_term = self.log.term_at(self.commit) == Some(self.term);
         let result = if self.role != Role::Leader {
-            Err(ChangeError::NotLeader(NotLeader { leader: self.leader }))
+            let redirect = NotLeader { leader: self.leader };
+            Err(ChangeError::NotLeader(redirect))
         } else if has_uncommitted_change
             || !own_term && self.config.unsafe_mode == Some(UnsafeMode::NoJoint)
         {
