@@ -1,4 +1,4 @@
-//! The test harness for the labs: turns a table of scenarios into a test binary.
+//! The test harness for the labs: turns a list of scenarios into a test binary.
 //!
 //! It runs scenarios with seeds, decides whether they pass, and writes the report that students
 //! read after a failure. A scenario describes a single run and belongs to the crate that it tests.
