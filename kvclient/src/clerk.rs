@@ -3,7 +3,7 @@
 //! It picks the server for each attempt, and remembers which servers have reported having no
 //! quorum.
 //!
-//! Invariant: every attempt at an operation sends the same request with the same ID.
+//! Invariant: retries never make an operation take effect twice.
 
 use crate::patience::{KvError, Patience};
 use crate::protocol::{KvOutcome, Refusal, Request, Response, Server};
@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The state of a client. You may add fields, and set them in `new`.
 pub(crate) struct Clerk {
     host: Rc<dyn Host>,
     servers: Vec<Remote>,
@@ -31,8 +32,7 @@ impl Clerk {
         Clerk { host, servers, patience, at: 0, unavailable: Rc::default(), stopped: Rc::default() }
     }
 
-    // ---- Lab
-    // 1 ---------------------------------------------------------------------------------------
+    // ---- Lab 1 ----------------------------------------------------------------------------------
 
     /// Called when the client starts.
     // region lab1: record KvslibStart before any other event (rule K1)
@@ -41,14 +41,14 @@ impl Clerk {
     }
 
     /// Called when the client stops.
-    // region lab1: make sure that nothing is recorded from now on, then record KvslibStop (rule K2)
+    // region lab1: record KvslibStop as the client's last event (rule K2)
     pub(crate) fn end(&self, client_id: u32) {
         self.stopped.set(true);
         self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
     }
 
-    /// Sends the request until a server has executed it or the operation times out.
-    // region lab1: send the same request until a server responds, pausing between attempts; on timeout, report whether a server may have accepted it (`taken`) (rules K6, K7)
+    /// Returns the outcome of the request, or an error once the operation times out.
+    // region lab1: get the operation executed within `patience.operation`, without flooding the servers; otherwise report only what is certain about its outcome (rules K6, K7)
     pub(crate) async fn operate(&mut self, request: Request) -> Result<KvOutcome, KvError> {
         let within = self.patience.operation;
         let end = self.host.now() + within;
@@ -82,8 +82,7 @@ impl Clerk {
         }
     }
 
-    // ---- Lab
-    // 3A --------------------------------------------------------------------------------------
+    // ---- Lab 3A ---------------------------------------------------------------------------------
 
     /// Sends the next attempt to another server, if there is one.
     fn move_on(&mut self, refused: Option<Refusal>) {
@@ -93,7 +92,7 @@ impl Clerk {
     }
 
     /// Chooses the server for the next attempt.
-    // region lab3a: if a server has no quorum, mark it as unavailable, record that, and watch it; move on to the next available server, or simply to the next server if none is available (§8)
+    // region lab3a: choose a server that is likely to help; record Unavailable when a server turns out to have no quorum, and use it again once it has recovered (§8)
     fn turn_to_another(&mut self, refused: Option<Refusal>) {
         let server = self.servers[self.at].server();
         // `insert` is false for a server that is already being polled, so there is one task per
@@ -108,8 +107,7 @@ impl Clerk {
         self.at = (1..=self.servers.len()).map(next).find(available).unwrap_or(next(1));
     }
 
-    // ----
-    // Helpers -------------------------------------------------------------------------------------
+    // ---- Helpers --------------------------------------------------------------------------------
 
     /// Polls an unavailable server until it is ready again.
     fn watch(&self, at: usize) {

@@ -29,8 +29,3 @@ pub mod remote;
 pub mod shards;
 
 pub use client::{KvClient, KvError, Patience};
-
-/// Provides the dependencies for the library's own test target, which is empty. The tests are in
-/// `kvserver`.
-#[cfg(test)]
-fn main() {}

@@ -12,6 +12,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The server of lab 1. Clones are handles to the same server.
+// You may add fields, and set them in `start`. Put those that change in an `Rc`.
 #[derive(Clone)]
 pub struct LoneServer {
     host: Rc<dyn Host>,

@@ -3,7 +3,7 @@
 //!
 //! Invariant: every result that the coordinator returns either comes from executing the committed
 //! log, or was read from the state machine after a quorum confirmed that this server is still the
-//! leader. If it has lost leadership, it reports that the outcome is unknown.
+//! leader.
 
 use crate::start::{KvServer, unless};
 use kvclient::protocol::{Refusal, Request, Response};
@@ -14,7 +14,7 @@ use std::time::Duration;
 impl KvServer {
     /// Executes a request as the coordinator. Returns no later than `end`, with an unknown outcome
     /// if the request is still in progress.
-    // region lab3a: serve a get as a read and propose anything else; give up at `end`, in which case the outcome of a write is unknown (§8)
+    // region lab3a: execute the request; if that takes until `end`, refuse it, and say truthfully whether it may still take effect (§8)
     pub(crate) async fn coordinate(&self, request: &Request, end: Duration) -> Response {
         let work = async {
             if request.call.is_get() { self.read(request).await } else { self.write(request).await }
@@ -24,7 +24,7 @@ impl KvServer {
     }
 
     /// Executes a read without appending a log entry.
-    // region lab3a: have Raft confirm that you are still the leader, then read the applied state (rule K4, thesis §6.4)
+    // region lab3a: return a value that was current at some moment during this call, or refuse (rule K4, thesis §6.4)
     async fn read(&self, request: &Request) -> Response {
         match self.raft().read().await {
             // Raft has delivered all committed entries by now.
@@ -34,8 +34,10 @@ impl KvServer {
     }
 
     /// Proposes a write and returns its outcome once it has been executed.
-    // region lab3a: start waiting for the operation before you propose it, and give up with an unknown outcome once you are no longer the leader of this term (rules K4, K5)
+    // region lab3a: return this operation's own outcome once it is committed and executed; do not keep waiting when another coordinator could do better (rules K4, K5)
     async fn write(&self, request: &Request) -> Response {
+        // The entry may be executed before `propose` returns, and its index may go to another
+        // operation. So wait for the operation itself, and start waiting first.
         let executed = self.service.borrow_mut().await_execution(request.op);
         let Ok((_, term)) = self.raft().propose(encode(request)).await else {
             return Response::Refused { why: Refusal::NotCoordinator, taken: false };

@@ -13,10 +13,6 @@
 //! - A forwarded request is never forwarded again.
 //!
 //! Elections, replication and persistence are left to Raft.
-//!
-//! Decision: a session holds only its client's last write, because a client has only one operation
-//! in flight at a time; reads need no session. Rejected: a window of recent results, which takes
-//! more memory; expiring sessions, because the servers would have to agree on the time.
 
 #[allow(
     unused_imports,
@@ -49,7 +45,3 @@ pub use start::{KvServer, PeerEnds, StartError};
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
 pub use deprecated::Surroundings;
-
-/// The library has no unit tests; its tests are in `tests/labs`.
-#[cfg(test)]
-fn main() {}

@@ -1,10 +1,4 @@
 //! Server limits: timeouts, the number of pending requests, and the log size.
-//!
-//! Decision: a snapshot is due when the log exceeds its limit and the previous snapshot is durable,
-//! so only one is in progress at a time. The log may also grow to the size of the last snapshot, so
-//! that a snapshot transfer can finish before the next snapshot replaces it. Rejected: waiting for
-//! the log to drop below the limit between snapshots; uncommitted commands alone can exceed the
-//! limit, in which case no further snapshot would ever be taken.
 
 use std::time::Duration;
 

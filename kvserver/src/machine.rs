@@ -1,15 +1,15 @@
 //! Lab 1: the state machine, which executes operations one at a time.
 //!
-//! Owns the keys and, for each client, the last write that was executed.
+//! Owns the keys and the clients' sessions.
 //!
 //! Invariants
 //! - The state depends only on the operations executed and their order, so all servers that execute
 //!   the same log reach the same state.
-//! - A client's operation is executed at most once. A client has only one operation in progress at
-//!   a time, so remembering its last write is enough.
+//! - A client's write is executed at most once. A client has only one operation in progress at a
+//!   time, and numbers its operations in increasing order.
 //!
-//! The machine must be deterministic: it never reads a clock, uses random numbers, or iterates in
-//! an order that could differ on another server.
+//! The machine must be deterministic: no result may depend on a clock, a random number, or the
+//! order of a `HashMap`. You may change its private fields and types.
 
 use kvclient::protocol::{KvCall, KvOutcome, Op};
 use serde::{Deserialize, Serialize};
@@ -20,11 +20,12 @@ use std::collections::BTreeMap;
 pub struct Machine {
     /// The value of every key. Keys with an empty value are not stored.
     pub(crate) keys: BTreeMap<String, String>,
-    /// Each client's last executed write.
+    /// The sessions, by client ID.
     sessions: BTreeMap<u32, Session>,
 }
 
 /// What the machine remembers about a client.
+// fields lab1: add what the machine must remember about a client
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
     /// The ID of the client's last executed write. Never decreases.
@@ -35,8 +36,11 @@ struct Session {
 
 impl Machine {
     /// Executes an operation. If it has already been executed, returns the original outcome.
-    // region lab1: for a write, compare its ID with the session's: return the stored outcome if it is the last write, ignore it if it is older, and perform and remember it if it is newer; for a get, read the key (rule K5)
+    // region lab1: let a write take effect once, however often and however late it arrives, and give a client that is still waiting the original outcome (rule K5)
     pub fn execute(&mut self, op: Op, call: &KvCall) -> KvOutcome {
+        // A client has only one operation in progress, so its last write is enough. A get changes
+        // nothing and needs no session. Sessions never expire, because the servers would have to
+        // agree on the time.
         if call.is_get() {
             return self.read(call.key());
         }
@@ -60,7 +64,7 @@ impl Machine {
     }
 
     /// Applies a write to the keys.
-    // region lab1: implement put, append, compare-and-swap and delete as `KvCall` describes them; do not store keys with an empty value (rule K5)
+    // region lab1: implement put, append, compare-and-swap and delete as `KvCall` describes them (rule K5)
     fn perform(&mut self, call: &KvCall) -> KvOutcome {
         let current = self.keys.get(call.key()).map_or("", String::as_str);
         let (value, outcome) = match call {

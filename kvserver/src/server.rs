@@ -14,7 +14,7 @@ use std::time::Duration;
 
 impl KvServer {
     /// Handles a request from a client.
-    // region lab3a: record that the request arrived; refuse it if too many requests are waiting, otherwise serve it; record the response (rule K3)
+    // region lab3a: respond to every request, and never let more than `limits.waiting` wait; record each request and its response (rule K3)
     pub(crate) async fn on_request(&self, request: Request) -> Response {
         self.received(&request);
         if self.waiting.get() >= self.limits.waiting {
@@ -27,7 +27,7 @@ impl KvServer {
     }
 
     /// Gets the coordinator to execute a request, retrying if the coordinator changes.
-    // region lab3a: until the timeout expires, coordinate the request if you are the coordinator, or else forward it to the known coordinator; if that fails, wait for a change and retry (§8, thesis §6.2)
+    // region lab3a: get the request executed by whichever server is the coordinator, within `limits.no_quorum`; a refusal must say truthfully whether it may still take effect (§8, thesis §6.2)
     async fn serve(&self, request: &Request) -> Response {
         let end = self.host.now() + self.limits.no_quorum;
         let mut taken = false;
@@ -49,9 +49,8 @@ impl KvServer {
         }
     }
 
-    /// Forwards a request to the coordinator. Waits for the response as long as that server remains
-    /// the coordinator.
-    // region lab3a: record that you are forwarding the request, forward it, and give up once the coordinator changes or becomes unknown (rule K3)
+    /// Forwards a request to the coordinator.
+    // region lab3a: forward the request and record that; return by `end`, and do not wait for a server that can no longer help (rule K3)
     async fn pass_on(&self, request: &Request, coordinator: Server, end: Duration) -> Response {
         let lost = Response::Refused { why: Refusal::NoQuorum, taken: true };
         let Some(remote) = self.peers.get(&coordinator) else { return lost };
@@ -65,7 +64,7 @@ impl KvServer {
     }
 
     /// Handles a request that another server forwarded.
-    // region lab3a: record that the request arrived; coordinate it, or refuse it if you are not the coordinator, but never forward it; record the response (rule K3)
+    // region lab3a: respond to a forwarded request without forwarding it again; record the request and the response (rule K3)
     pub(crate) async fn on_forward(&self, from: Server, request: Request) -> Response {
         self.forward_received(&request, from);
         let response = if self.coordinator() == Some(self.me) {
@@ -77,13 +76,13 @@ impl KvServer {
     }
 
     /// Handles the announcement from a server that has just started.
-    // region lab3a: if you are the coordinator, have Raft bring the server up to date immediately (required by lab3a_15, not by the paper)
+    // region lab3a: see to it that the server catches up at once, even if no client writes (required by lab3a_15, not by the paper)
     pub(crate) fn on_join(&self, server: Server) {
         self.raft().joined(server);
     }
 
     /// Announces to the other servers that this one has just started.
-    // region lab3a: announce yourself to every other server until each has received the announcement, or until you know who the coordinator is (required by lab3a_15, not by the paper)
+    // region lab3a: make sure that the coordinator learns of this server's start, without flooding servers that are down (required by lab3a_15, not by the paper)
     pub(crate) async fn announce(&self) {
         let mut pending: Vec<Server> = self.peers.keys().copied().collect();
         while !pending.is_empty() && self.coordinator().is_none() {
@@ -97,3 +96,9 @@ impl KvServer {
         }
     }
 }
+
+/// Your own fields, which every function of a server reaches as `self.own`. Declare them
+/// `pub(crate)`, and use `Cell` or `RefCell` for those that change. They start with their default
+/// values, also after a crash. `start.rs` is not graded, so fields that you add there are lost.
+#[derive(Default)]
+pub(crate) struct OwnState {}

@@ -2,11 +2,6 @@
 //! pending requests.
 //!
 //! Invariant: the machine's state is the result of applying the log up to `applied`.
-//!
-//! Decision: a request waits on its operation's ID, not on a log index, and starts waiting before
-//! it is proposed, so any entry that executes the operation on this server completes the request.
-//! Rejected: waiting on the index that the proposal returns, because the entry may already have
-//! been executed by then.
 
 use crate::live_machine::{LiveMachine, ShardedState};
 use crate::machine::Machine;

@@ -1,16 +1,16 @@
 //! Lab 3B: snapshots of the state machine.
 //!
-//! Decides when a snapshot is taken and what it contains: the keys *and* the sessions. Without the
-//! sessions, a retry that arrives after a restart would be executed again.
+//! Decides when a snapshot is taken and what it contains.
 
 use crate::machine::Machine;
 use crate::start::KvServer;
 use labrpc::{decode, encode};
 
 impl Machine {
-    /// Encodes the whole machine.
-    // region lab3b: encode everything that execution depends on: the keys and the sessions (rule K5)
+    /// Encodes the machine.
+    // region lab3b: encode the state so that a machine restored from it behaves exactly like this one (rule K5)
     pub(crate) fn snapshot(&self) -> Vec<u8> {
+        // Without the sessions, a retry that arrives after a restart would be executed again.
         encode(self)
     }
 
@@ -23,7 +23,7 @@ impl Machine {
 
 impl KvServer {
     /// Takes a snapshot if the log has become too long. Called after each executed command.
-    // region lab3b: pass Raft a snapshot as of the last executed index when the log is larger than both log_bytes and the last snapshot, one snapshot at a time (§7)
+    // region lab3b: keep the log short by passing Raft snapshots, but not so often that they cost more than they save or never reach a lagging server (§7)
     pub(crate) fn trim_log(&self) {
         let Some(limit) = self.limits.log_bytes else { return };
         let Some(raft) = self.raft.get() else { return };
@@ -31,8 +31,8 @@ impl KvServer {
         // proportional to what clients write, and lets a transfer of the last snapshot finish
         // before that snapshot is replaced.
         let limit = limit.max(raft.snapshot_bytes());
-        // The last snapshot is durable. The log may still be long, because it keeps the entries
-        // that had not been executed yet.
+        // One snapshot at a time. Waiting for a short log instead could take forever, because the
+        // entries that have not been executed yet can exceed the limit on their own.
         let is_durable = raft.snapshot_index() >= self.snapshot_at.get();
         if is_durable && raft.live_bytes() > limit {
             let service = self.service.borrow();

@@ -52,7 +52,27 @@ pub struct Shared {
     pub(crate) waiting: Cell<usize>,
     /// The index of the last snapshot that was passed to Raft; 0 before the first.
     pub(crate) snapshot_at: Cell<Index>,
+    /// Your own fields: `OwnState` at the end of `server.rs`. The kit never touches them.
+    #[allow(dead_code, reason = "for students")]
+    pub(crate) own: <KvServer as HasOwnState>::OwnState,
 }
+
+/// Finds the type of `Shared::own`. Solutions written for released kits do not define `OwnState`. A
+/// name that is imported into a block hides the one outside it, and a glob import may find nothing.
+pub(crate) trait HasOwnState {
+    type OwnState;
+}
+
+#[allow(dead_code, reason = "used only if `server.rs` has no such type")]
+type OwnState = ();
+
+const _: () = {
+    #[allow(unused_imports, reason = "`server.rs` may have nothing to import")]
+    use crate::server::*;
+    impl HasOwnState for KvServer {
+        type OwnState = OwnState;
+    }
+};
 
 impl Deref for KvServer {
     type Target = Shared;
@@ -125,6 +145,7 @@ impl KvServer {
             service: SharedCell::new(service),
             waiting: Cell::new(0),
             snapshot_at: Cell::new(0),
+            own: Default::default(),
         }));
         let deliver_to = server.clone();
         let deliver = Box::new(move |delivery| {
@@ -178,8 +199,7 @@ impl KvServer {
         self.service.borrow().machine.snapshot().len()
     }
 
-    // ---- For
-    // students ----------------------------------------------------------------------------------
+    // ---- For students ---------------------------------------------------------------------------
 
     /// Returns the current coordinator, if this server knows it.
     pub(crate) fn coordinator(&self) -> Option<Server> {

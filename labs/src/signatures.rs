@@ -95,6 +95,8 @@ fn add_item(
             return add_items(file, items, &format!("{}::", words[words.len() - 1]), interface);
         }
         ("pub", Some(name), _) => format!("{owner}{}", words[name]),
+        // Students' own state is optional.
+        ("pub", None, Some(name)) if words[name] == "OwnState" => return,
         ("pub", None, Some(name)) => {
             let fields = body.map(Group::stream).unwrap_or_default();
             add_items(file, fields, &format!("{}.", words[name]), interface);

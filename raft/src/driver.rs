@@ -9,8 +9,8 @@
 
 use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{
-    Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap,
-    Term, Timer,
+    Call, Durability, Durable, Effect, Index, Input, Log, Membership, Ms, Req, Saved, Server, Snap,
+    Term, Timer, reserved,
 };
 use crate::group_commit::GroupCommit;
 use crate::isolated_core::{AnyCore, StartedCore};
@@ -102,6 +102,8 @@ pub(crate) struct Driver {
     proposals: BTreeMap<u64, Proposer>,
     group: GroupCommit,
     reads: BTreeMap<u64, Reader>,
+    /// The last committed index that the service receives, in a command or a snapshot.
+    last_command: Index,
     changes: SortedMap<u64, Changer>,
     /// The ID of the next call, proposal, read or change.
     next_id: u64,
@@ -134,6 +136,7 @@ impl Driver {
 
         let mut driver = Driver {
             me,
+            last_command: core.state().commit_index,
             core,
             effects: Vec::new(),
             observer,
@@ -315,6 +318,8 @@ impl Driver {
         self.check(&effects);
         let after = self.core.state();
         let membership = self.core.membership();
+        self.last_command = last_command(self.core.log(), before.commit_index, after.commit_index)
+            .unwrap_or(self.last_command);
 
         if let Some(input) = &recorded {
             let step = Step {
@@ -386,8 +391,9 @@ impl Driver {
             }
             Effect::ReadAt { id, result } => {
                 if let Some(reader) = self.reads.remove(&id) {
-                    // The reader may have stopped waiting.
-                    let _ = reader.send(result);
+                    // The service never learns of Raft's own entries, so it would wait forever for
+                    // the index of one. The reader may have stopped waiting.
+                    let _ = reader.send(result.map(|index| index.min(self.last_command)));
                 }
             }
             // A committed command is already durable on a quorum, so its delivery does not wait for
@@ -499,4 +505,12 @@ impl Driver {
             None => false,
         }
     }
+}
+
+/// Returns the last index in `after + 1..=upto` that is a service's command or in a snapshot.
+fn last_command(log: &Log, after: Index, upto: Index) -> Option<Index> {
+    (after + 1..=upto).rev().find(|index| match log.entry(*index) {
+        Some(entry) => entry.command.as_ref().is_some_and(|bytes| !reserved::is_reserved(bytes)),
+        None => true,
+    })
 }

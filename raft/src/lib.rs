@@ -11,10 +11,6 @@
 //!
 //! This crate gets time and random numbers only from its host. It does not depend on the service
 //! above it, on the rules that judge it, or on whether it is simulated.
-//!
-//! Decision: this library has no test harness; its tests are in `tests/labs`.
-//! `cargo test -p raft lab2a` builds the library as a test regardless of its manifest, and with a
-//! harness it would first report "0 tests". Rejected: showing that line to every student.
 
 #[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
@@ -57,7 +53,3 @@ pub use deprecated::{Heard, MOST_COMMAND_BYTES, apart};
 #[cfg(feature = "quiz-steps")]
 pub static SELECTED_VERSION: std::sync::atomic::AtomicUsize =
     std::sync::atomic::AtomicUsize::new(0);
-
-/// The library's own test program, which contains no tests.
-#[cfg(test)]
-fn main() {}

@@ -262,8 +262,8 @@ impl Raft {
     /// and returns a read index.
     ///
     /// A service that has applied all entries up to this index can serve a linearizable read. The
-    /// local service has already received them, because deliveries precede the answer. Waits until
-    /// a quorum replies or this server steps down.
+    /// index leaves out trailing no-ops and configurations, which the service never receives. Waits
+    /// until a quorum replies or this server steps down.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader, loses its leadership, or has stopped.

@@ -49,8 +49,7 @@ impl Controller {
         Controller { store: ConfigStore::new(network), groups: Groups::new(network) }
     }
 
-    // ---- Lab
-    // 6B --------------------------------------------------------------------------------------
+    // ---- Lab 6B ---------------------------------------------------------------------------------
 
     /// Carries out a change, assuming that no other controller is running or has crashed.
     pub async fn reconfigure_alone(&mut self, change: &Change) {
@@ -92,8 +91,7 @@ impl Controller {
         }
     }
 
-    // ---- Lab
-    // 6C --------------------------------------------------------------------------------------
+    // ---- Lab 6C ---------------------------------------------------------------------------------
 
     /// Completes any change that another controller has begun. Returns the current configuration.
     // region lab6c: return the current configuration at a moment when no change is in progress, even if the controller that began one has crashed (rule G4)

@@ -56,8 +56,7 @@ impl Group {
         self.slots[shard].machine.as_ref()
     }
 
-    // ---- Lab
-    // 6A --------------------------------------------------------------------------------------
+    // ---- Lab 6A ---------------------------------------------------------------------------------
 
     /// Reads a key. Returns `None` if this group does not serve the key's shard.
     // region lab6a: answer only for a shard that this group serves now (rules G1, G6)
@@ -75,8 +74,7 @@ impl Group {
         Some(machine.execute(op, call))
     }
 
-    // ---- Lab
-    // 6B --------------------------------------------------------------------------------------
+    // ---- Lab 6B ---------------------------------------------------------------------------------
 
     /// Executes a command from the log. It may be a duplicate, or may have been delayed for any
     /// length of time.

@@ -60,8 +60,7 @@ impl GroupServer {
         self.state.snapshot_bytes()
     }
 
-    // ---- For
-    // students ----------------------------------------------------------------------------------
+    // ---- For students ---------------------------------------------------------------------------
 
     /// Returns this server's connections to the other groups.
     pub fn groups(&self) -> &Groups {

@@ -14,7 +14,31 @@ use std::io::ErrorKind;
 use tarpc::client::RpcError;
 
 pub(crate) fn tests() -> Vec<ExtraTest> {
-    vec![("kit_what_nobody_can_take_is_refused_at_once".to_owned(), Box::new(refusals) as _)]
+    vec![
+        ("kit_what_nobody_can_take_is_refused_at_once".to_owned(), Box::new(refusals) as _),
+        ("kit_the_service_reaches_the_read_index".to_owned(), Box::new(read_index) as _),
+    ]
+}
+
+/// A new leader's last entry is its no-op, which the service never receives.
+fn read_index() -> anyhow::Result<()> {
+    let run = simulate(1, Setup::new("kit_read_index", 1), async |cluster| {
+        for _ in 0..3 {
+            cluster.sleep_ms(2_000).await;
+            let server = cluster.server(Server(1)).expect("it is running");
+            let applied = server.with_machine(|_, (index, _)| index);
+            assert!(applied < server.raft().state().commit_index);
+            assert_eq!(server.raft().read().await, Ok(applied));
+
+            let mut client = cluster.client(Server(1));
+            client.put("k", "v").await.expect("the server is running");
+            client.stop();
+            cluster.crash(Server(1));
+            cluster.start_server(Server(1));
+        }
+        Ok(())
+    });
+    if matches!(run.ending, Ending::Completed) { Ok(()) } else { anyhow::bail!("{:?}", run.ending) }
 }
 
 /// Oversized or unauthorized requests fail immediately. Other requests still succeed.

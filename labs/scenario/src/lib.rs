@@ -48,6 +48,7 @@ mod scenario;
 mod server_states;
 mod shrink;
 mod student_log;
+mod summary;
 mod supervisor;
 mod text;
 mod thread_errors;

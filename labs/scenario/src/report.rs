@@ -201,7 +201,7 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
 }
 
 /// Appends a label, with its text wrapped in a column next to it.
-fn append_row(out: &mut String, label: &str, text: &str) {
+pub(crate) fn append_row(out: &mut String, label: &str, text: &str) {
     let first_prefix = format!("  {label:<width$}", width = LABEL_WIDTH - 2);
     let indent = " ".repeat(LABEL_WIDTH);
     let options =
@@ -212,6 +212,6 @@ fn append_row(out: &mut String, label: &str, text: &str) {
     out.push('\n');
 }
 
-fn append_unwrapped_row(out: &mut String, label: &str, text: &str) {
+pub(crate) fn append_unwrapped_row(out: &mut String, label: &str, text: &str) {
     out.push_str(&format!("  {label:<width$}{text}\n", width = LABEL_WIDTH - 2));
 }

@@ -4,14 +4,16 @@ use crate::judged_run::{JudgedRun, RepeatPolicy, TracePolicy, run_and_judge};
 use crate::last_result::{self, LastResult, SEEDS};
 use crate::line::RunVerdict;
 use crate::scenario::Scenario;
+use crate::summary::{self, FailedTest};
 use crate::supervisor::{self, FAILURE_EXIT_CODE};
 use crate::{output, trace_file};
 use anyhow::{anyhow, bail};
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Failed, FormatSetting, Trial};
 use std::env::VarError;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// An ordinary test in addition to the scenarios: its name and its function.
 pub type ExtraTest = (String, Box<dyn FnOnce() -> anyhow::Result<()> + Send>);
@@ -95,19 +97,33 @@ pub(crate) fn main(
         }
     };
     let to_failure = |error: anyhow::Error| Failed::from(format!("{error:#}"));
+    let failures = Arc::new(Mutex::new(Vec::new()));
     let scenarios = scenarios.iter().copied().map(|scenario| {
-        Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(to_failure))
+        let failures = failures.clone();
+        Trial::test(scenario.name, move || {
+            let Some(failure) = first_failure(&scenario, seeds).map_err(to_failure)? else {
+                return Ok(());
+            };
+            let report = Failed::from(&failure.report);
+            failures.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
+            Err(report)
+        })
     });
     let extra_tests = extra_tests.into_iter().map(|(name, test)| {
         let label = name.clone();
         Trial::test(name, move || supervisor::track_test(&label, None, test).map_err(to_failure))
     });
     let results = libtest_mimic::run(arguments, scenarios.chain(extra_tests).collect());
+    if arguments.format != Some(FormatSetting::Json) {
+        let summary = summary::render(&failures.lock().unwrap_or_else(PoisonError::into_inner));
+        // If standard output is closed, there is no reader.
+        let _ = std::io::stdout().write_all(summary.as_bytes());
+    }
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
-/// Runs the scenario with each seed until one fails, and returns the failure report.
-fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
+/// Runs the scenario with each seed until one fails, and returns that failure.
+fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<FailedTest>> {
     let traces = TracePolicy::Failing(trace_file::directory());
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
@@ -115,13 +131,13 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
         write_hash(scenario, seed, &judged_run)?;
         if judged_run.verdict != RunVerdict::Pass {
             save_result(scenario, Some(seed));
-            bail!(judged_run.report);
+            return Ok(Some(FailedTest::new(scenario, seed, judged_run)));
         }
     }
     if seeds.are_sufficient(scenario) {
         save_result(scenario, None);
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Saves the scenario's result for `cargo labs progress`.

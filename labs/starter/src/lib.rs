@@ -61,6 +61,8 @@ pub struct Handout<'a> {
     pub style: Style,
     /// How much AGENTS.md permits coding assistants to do.
     pub assistants: added::Assistants,
+    /// Whether the solution's fields stay, because the new bodies use them.
+    pub keeps_fields: bool,
     /// Returns the new body of a region, given the region and its solution. Bodies include their
     /// braces.
     pub new_body: fn(&Region, &str) -> String,
@@ -74,6 +76,7 @@ impl Default for Handout<'_> {
             solved: None,
             style: Style::default(),
             assistants: added::Assistants::default(),
+            keeps_fields: false,
             new_body: |region, _| regions::stub(region),
         }
     }
@@ -120,7 +123,10 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
         let unsolved_regions: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
         let has_stubs = !unsolved_regions.is_empty();
         if has_stubs {
-            let text = regions::replace_bodies(&text, unsolved_regions, handout.new_body);
+            let mut text = regions::replace_bodies(&text, unsolved_regions, handout.new_body);
+            for part in list.parts[solved..].iter().filter(|_| !handout.keeps_fields) {
+                text = without_fields(&text, &part.lab);
+            }
             files.insert(path.clone(), insert_below_docs(&text, ALLOW_IN_FILE).into_bytes());
         }
         if let Some((package, _)) = path.split_once("/src/") {
@@ -199,6 +205,19 @@ pub fn regions_by_file(
         }
     }
     if problems.is_empty() { Ok(regions_by_path) } else { Err(problems) }
+}
+
+/// Empties each top-level struct below a marker such as `// fields lab1: what to add`. Its fields
+/// are part of the solution, so the marker's text takes their place.
+fn without_fields(text: &str, lab: &str) -> String {
+    let split = || {
+        let (before, rest) = text.split_once(&format!("\n// fields {lab}: "))?;
+        let (task, rest) = rest.split_once('\n')?;
+        let (head, rest) = rest.split_once("{\n")?;
+        let after = without_fields(rest.split_once("\n}")?.1, lab);
+        Some(format!("{before}\n{head}{{\n    // {lab}: {task}\n}}{after}"))
+    };
+    split().unwrap_or_else(|| text.to_owned())
 }
 
 /// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would

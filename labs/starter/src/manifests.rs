@@ -1,9 +1,10 @@
 //! Adapts manifests and aliases, so that they only refer to what the starter contains.
 
 use labs::files::Files;
+use labs::student_files::{self, StudentFiles};
 use mutants::sharing::parse_manifest;
 use std::collections::BTreeSet;
-use toml_edit::{DocumentMut, Item, Table, TableLike};
+use toml_edit::{Array, DocumentMut, Item, Table, TableLike};
 
 const MANIFEST: &str = "Cargo.toml";
 const LOCK_FILE: &str = "Cargo.lock";
@@ -29,7 +30,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     let mut manifest = parse_manifest(files, MANIFEST)?;
     let workspace = manifest["workspace"].or_insert(Item::Table(Table::new()));
     let mut removed = BTreeSet::new();
-    workspace.as_table_like_mut().map(|workspace| workspace.remove("default-members"));
+    set_default_members(workspace, course)?;
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
         members.retain(|member| {
             let directory = member.as_str().unwrap_or_default();
@@ -53,6 +54,23 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
     files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
     remove_aliases(files, &names)
+}
+
+/// Makes commands without `-p` cover only the packages that students write in: the labs and their
+/// own projects. The production store would double the number of crates to build.
+fn set_default_members(workspace: &mut Item, course: &Files) -> anyhow::Result<()> {
+    let Some(table) = workspace.as_table_mut() else { return Ok(()) };
+    if table.remove("default-members").is_none() {
+        return Ok(());
+    }
+    let list = StudentFiles::parse(&String::from_utf8_lossy(&course[student_files::PATH]))?;
+    let files = list.all().flat_map(|part| &part.files);
+    let packages: BTreeSet<&str> =
+        files.filter_map(|file| Some(file.split_once("/src/")?.0)).collect();
+    let projects = format!("{}/*", scenario::PROJECTS_DIR);
+    let members = packages.into_iter().chain([projects.as_str()]);
+    table.insert("default-members", toml_edit::value(Array::from_iter(members)));
+    Ok(())
 }
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.

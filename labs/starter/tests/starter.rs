@@ -459,3 +459,21 @@ fn the_workflow_tests_only_implemented_parts() {
         assert_eq!(implemented_parts(&open), parts);
     }
 }
+
+#[test]
+fn students_design_their_sessions() {
+    let machine = |handout| {
+        text(&generate(course_root(), &handout).expect("a starter"), "kvserver/src/machine.rs")
+    };
+    let stubs = machine(Handout::default());
+    assert!(stubs.contains("struct Session {\n    // lab1: add ") && !stubs.contains("op_id"));
+    assert!(machine(solved_handout("lab1")).contains("op_id: u64"));
+}
+
+#[test]
+fn commands_without_a_package_cover_only_the_labs() {
+    let manifest =
+        text(&generate(course_root(), &Handout::default()).expect("a starter"), "Cargo.toml");
+    let members = r#"["kvclient", "kvserver", "raft", "raft/wal", "labs/projects/*"]"#;
+    assert!(manifest.contains(&format!("\ndefault-members = {members}\n")), "{manifest}");
+}

@@ -15,8 +15,7 @@ use super::{AppendArgs, AppendReply, Core, Effect, Req, VoteArgs, VoteReply};
 use super::{Index, Role, Server, Term, Timer};
 
 impl Core {
-    // ----
-    // Roles ---------------------------------------------------------------------------------------
+    // ---- Roles ----------------------------------------------------------------------------------
 
     /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the
     /// leader of that term, if known.
@@ -117,8 +116,7 @@ impl Core {
         self.on_heartbeat_timeout(out);
     }
 
-    // ----
-    // Timers --------------------------------------------------------------------------------------
+    // ---- Timers ---------------------------------------------------------------------------------
 
     /// Handles the election timer: no message from a leader has arrived in time, so the leader is
     /// assumed to have failed.
@@ -178,8 +176,7 @@ impl Core {
         }
     }
 
-    // ----
-    // Requests ------------------------------------------------------------------------------------
+    // ---- Requests -------------------------------------------------------------------------------
 
     /// Handles a pre-vote request. It changes no state (thesis §9.6).
     // region lab2a: grant a pre-vote if its term is higher than yours and the candidate's log is at least as up to date, unless you know of a live leader (thesis §9.6)
@@ -233,8 +230,7 @@ impl Core {
         AppendReply { term: self.term, success: true, conflict: None }
     }
 
-    // ----
-    // Replies -------------------------------------------------------------------------------------
+    // ---- Replies --------------------------------------------------------------------------------
 
     /// Handles the reply to a pre-vote request, which may be from an earlier attempt.
     // region lab2a: become a follower if the reply has a higher term; otherwise count a pre-vote granted for the current attempt, and start the election once you have a quorum (thesis §9.6)
@@ -297,8 +293,7 @@ impl Core {
         }
     }
 
-    // ----
-    // Helpers -------------------------------------------------------------------------------------
+    // ---- Helpers --------------------------------------------------------------------------------
 
     /// Becomes the leader once a quorum has voted for this candidate.
     // region lab2a: a candidate with votes from a quorum becomes the leader (§5.2)
@@ -331,3 +326,9 @@ impl Core {
         Effect::SetTimer(Timer::Election, self.config.election_timeout.clone())
     }
 }
+
+/// Your own fields, which every part of the core reaches as `self.own`. Declare them `pub(super)`.
+/// They start with their default values, also after a crash. `guided.rs` is not graded, so fields
+/// that you add there are lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct OwnState {}

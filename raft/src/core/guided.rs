@@ -7,6 +7,7 @@
 //! - `read`: linearizable reads without log entries (lab 3A)
 //! - `membership`: membership changes and leadership transfer (lab 4A)
 //! - `settle`, `omitted_steps`: the kit's part of labs 4A and 4B
+//! - `batching`: the kit's part of group commit on real servers
 //!
 //! Invariant: only the `become_*` functions change the role; the one exception is `on_timeout_now`.
 //!
@@ -67,6 +68,7 @@ mod replication;
 #[path = "snapshot.rs"]
 mod snapshot;
 
+mod batching;
 mod omitted_steps;
 mod settle;
 
@@ -76,13 +78,22 @@ use replication::Progress;
 use snapshot::Incoming;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A flag in the top bit of `Progress::in_flight` that pauses replication to a server, because its
-/// window looks full.
-///
-/// Choice: a bit in the counter. Reason: `Progress` and `replicate` are in a file that students
-/// own, and solutions written for released kits already stop sending at a full window. Rejected: a
-/// `paused` field, which those solutions would neither declare nor check.
-const WINDOW_PAUSED: u8 = 1 << 7;
+/// Finds the type of `Core::own`. Solutions written for released kits do not define `OwnState`. A
+/// name that is imported into a block hides the one outside it, and a glob import may find nothing.
+trait HasOwnState {
+    type OwnState;
+}
+
+#[allow(dead_code, reason = "used only if `election.rs` has no such type")]
+type OwnState = ();
+
+const _: () = {
+    #[allow(unused_imports, reason = "`election.rs` may have nothing to import")]
+    use election::*;
+    impl HasOwnState for Core {
+        type OwnState = OwnState;
+    }
+};
 
 /// One Raft server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -137,6 +148,9 @@ pub struct Core {
     transfer: Option<Transfer>,
     /// Proposals received during the transfer. They wait for its outcome.
     held: Vec<(u64, Vec<u8>)>,
+    /// Your own fields: `OwnState` at the end of `election.rs`. The kit never touches them.
+    #[allow(dead_code, reason = "for students")]
+    own: <Core as HasOwnState>::OwnState,
 }
 
 impl Core {
@@ -166,6 +180,7 @@ impl Core {
             change: None,
             transfer: None,
             held: Vec::new(),
+            own: Default::default(),
             config,
         };
         core.durable = Durable {
@@ -216,21 +231,6 @@ impl Core {
         }
         self.filter_effects(&mut effects);
         if out.is_empty() { *out = effects } else { out.append(&mut effects) }
-    }
-
-    /// Like [`step`](Core::step), but pauses replication (see [`WINDOW_PAUSED`]). A proposal must
-    /// follow, and sends what both steps have to send in one message.
-    pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
-        for progress in self.progress.values_mut() {
-            progress.in_flight |= WINDOW_PAUSED;
-        }
-        self.step(input, out);
-        // The step may have reset a window, or counted a reply although nothing was in flight.
-        for progress in
-            self.progress.values_mut().filter(|progress| progress.in_flight > WINDOW_PAUSED / 2)
-        {
-            progress.in_flight = progress.in_flight.saturating_sub(WINDOW_PAUSED);
-        }
     }
 
     fn handle(&mut self, input: Input, out: &mut Vec<Effect>) {

@@ -59,8 +59,7 @@ pub(super) struct Transfer {
 }
 
 impl Core {
-    // ----
-    // Configurations ------------------------------------------------------------------------------
+    // ---- Configurations -------------------------------------------------------------------------
 
     /// Switches to the log's latest configuration, after it has changed.
     // region lab4a: use the log's latest configuration, or the initial one if the log has none; a leader starts replicating to new servers and forgets removed ones (§6)
@@ -100,8 +99,7 @@ impl Core {
         self.replicate_all(out);
     }
 
-    // ----
-    // Changes -------------------------------------------------------------------------------------
+    // ---- Changes --------------------------------------------------------------------------------
 
     /// Handles a request to change the membership. `wanted` is a simple configuration with at least
     /// one voter.
@@ -250,8 +248,7 @@ impl Core {
         }
     }
 
-    // ---- Leadership
-    // transfer -------------------------------------------------------------------------
+    // ---- Leadership transfer --------------------------------------------------------------------
 
     /// Handles a request to transfer leadership. If `to` is `None`, this leader chooses the
     /// successor.
@@ -357,8 +354,7 @@ impl Core {
         self.on_vote(args, out)
     }
 
-    // ----
-    // Helpers -------------------------------------------------------------------------------------
+    // ---- Helpers --------------------------------------------------------------------------------
 
     /// Returns the servers that this change still has to promote to voters.
     fn newcomers(&self, change: &Changing) -> impl Iterator<Item = Server> {

@@ -32,7 +32,7 @@ impl Reads {
 
 impl Core {
     /// Handles a read request from the service.
-    // region lab3a: if you are not the leader, answer with the leader you know; otherwise queue the read for a round, and start one if none is in progress (thesis §6.4)
+    // region lab3a: see to it that the read is answered: at once, with the leader you know, if you are not the leader, and otherwise by a round that can confirm it (thesis §6.4)
     pub(super) fn on_read(&mut self, id: u64, out: &mut Vec<Effect>) {
         if self.role != Role::Leader {
             out.push(Effect::ReadAt { id, result: Err(NotLeader { leader: self.leader }) });
@@ -48,7 +48,7 @@ impl Core {
     }
 
     /// Starts a round that confirms this server's leadership for all waiting reads.
-    // region lab3a: start the next round with all waiting reads and no replies, and send its number in a heartbeat to every other server (thesis §6.4)
+    // region lab3a: start a round whose replies can be told apart from those of earlier rounds (thesis §6.4)
     pub(super) fn begin_round(&mut self, out: &mut Vec<Effect>) {
         self.round += 1;
         self.reads.now = std::mem::take(&mut self.reads.next);
@@ -58,7 +58,7 @@ impl Core {
 
     /// Handles a reply to AppendEntries while reads are waiting. Terms and the election state have
     /// already been updated.
-    // region lab3a: a server that replies in your term to a message from the current round was still following you when the round started: record it (thesis §6.4)
+    // region lab3a: record the reply if it proves something about the reads of the current round (thesis §6.4)
     pub(super) fn on_round_reply(&mut self, from: Server, args: &AppendArgs, rep: AppendReply) {
         // A reply to an earlier round may have been sent before another leader was elected (thesis
         // §6.4).
@@ -69,15 +69,12 @@ impl Core {
 
     /// Answers the reads of the current round if it is confirmed, and starts the next round if more
     /// reads are waiting.
-    ///
-    /// A new leader might not know its predecessors' latest commit index, so reads wait until an
-    /// entry from its own term is committed.
-    // region lab3a: once a quorum including you has replied in the round, and an entry from your term is committed, answer the reads with the commit index (thesis §6.4)
+    // region lab3a: answer reads, as soon as that is safe, with an index that covers every write completed before they arrived; leave no read without a round (thesis §6.4)
     pub(super) fn settle_reads(&mut self, out: &mut Vec<Effect>) {
         let mut followers = self.reads.answered.clone();
         followers.insert(self.me);
-        // Until then, the commit index may be behind writes that a previous leader completed
-        // (thesis §6.4).
+        // Until an entry from this term is committed, the commit index may be behind writes that a
+        // previous leader completed (thesis §6.4).
         let has_own_commit = self.log.term_at(self.commit) == Some(self.term);
         // Any newer leader needs a vote from this quorum, so none existed when the round began
         // (thesis §6.4).

@@ -42,8 +42,7 @@ pub(super) struct Progress {
 }
 
 impl Core {
-    // ---- The
-    // leader ----------------------------------------------------------------------------------
+    // ---- The leader -----------------------------------------------------------------------------
 
     /// Initializes a new leader's replication state.
     // region lab2b: for every other server, set nextIndex to the index after your last entry and matchIndex to 0; append a no-op in your term and replicate it (Figure 2, thesis §6.4)
@@ -208,8 +207,7 @@ impl Core {
         }
     }
 
-    // ---- The
-    // follower --------------------------------------------------------------------------------
+    // ---- The follower ---------------------------------------------------------------------------
 
     /// Handles the entries and the commit index of an AppendEntries message from the current
     /// leader. Terms and the election state have already been updated.
@@ -252,8 +250,7 @@ impl Core {
         }
     }
 
-    // ----
-    // Both ----------------------------------------------------------------------------------------
+    // ---- Both -----------------------------------------------------------------------------------
 
     /// Delivers all committed entries that have not been delivered yet, in order.
     // region lab2b: deliver every committed command exactly once and in order, skipping no-ops (Figure 2, rules for all servers)

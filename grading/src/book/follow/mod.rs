@@ -127,6 +127,9 @@ fn edit(root: &Path, step: &Step<'_>) -> anyhow::Result<()> {
         Step::Write { path, text } => {
             files::write(&Files::from([(path.to_string(), text.clone().into())]), root)
         }
+        Step::Append { path, text } => {
+            Ok(fs::write(root.join(path), fs::read_to_string(root.join(path))? + "\n" + text)?)
+        }
         Step::Apply(patch) => Git::at(root).run_with_input(&["apply", "-"], patch).map(drop),
         Step::Run { .. } => Ok(()),
     }
@@ -213,7 +216,8 @@ impl Reader<'_> {
         for (line, step) in page::steps(text(&self.course.files, path)?).context(path.to_owned())? {
             let location = format!("{path}:{line}");
             let Step::Run { command, failure } = step else {
-                edit(&self.checkout, &step).context(location)?;
+                let student = path.starts_with(STUDENTS_DIR).then(|| self.home.join("student"));
+                edit(student.as_ref().unwrap_or(&self.checkout), &step).context(location)?;
                 continue;
             };
             let shorter =

@@ -5,6 +5,7 @@
 //! | A block marked `sh` | Each line is a command, which must succeed |
 //! | A block marked `diff` | The change is applied |
 //! | ``New file `PATH`:`` before a block | The file is written |
+//! | ``Append to `PATH`:`` before a block | The block is added at the end of the file |
 //! | `<!-- test: COMMAND -->` | A command that readers do not see: what other people do, or a check of the result |
 //! | `<!-- fails: TEXT -->` before a block | Its last command must fail, and print this text |
 //! | `<!-- not run: REASON -->` before a block | None |
@@ -19,6 +20,7 @@ const OTHER_LANGUAGES: [&str; 8] =
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step<'a> {
     Write { path: &'a str, text: String },
+    Append { path: &'a str, text: String },
     Apply(String),
     Run { command: &'a str, failure: Option<&'a str> },
 }
@@ -33,7 +35,9 @@ pub(super) fn steps(page: &str) -> anyhow::Result<Vec<(usize, Step<'_>)>> {
         let line = line.trim();
         let marker = std::mem::replace(&mut previous, line);
         if let Some(rest) = line.strip_prefix("New file `") {
-            file = rest.split('`').next();
+            file = rest.split('`').next().map(|path| (path, false));
+        } else if let Some(rest) = line.strip_prefix("Append to `") {
+            file = rest.split('`').next().map(|path| (path, true));
         }
         steps.extend(
             comment(line, "test").map(|command| (number, Step::Run { command, failure: None })),
@@ -45,7 +49,8 @@ pub(super) fn steps(page: &str) -> anyhow::Result<Vec<(usize, Step<'_>)>> {
         let text = block.iter().map(|(_, line)| format!("{line}\n")).collect();
         match (file.take(), language.split(',').next().unwrap_or_default()) {
             _ if comment(marker, "not run").is_some() => {}
-            (Some(path), _) => steps.push((number, Step::Write { path, text })),
+            (Some((path, false)), _) => steps.push((number, Step::Write { path, text })),
+            (Some((path, true)), _) => steps.push((number, Step::Append { path, text })),
             (None, "diff") => steps.push((number, Step::Apply(text))),
             (None, "sh") => {
                 for (index, (number, command)) in block.iter().enumerate() {

@@ -1,7 +1,7 @@
 //! Tracks pending operations and the servers that are handling them, so that a report can name the
 //! server that failed to respond.
 
-use labrpc::schema::{Event, Index, KvKind, Op, Record, Server, Stamp};
+use labrpc::schema::{Event, Index, KvKind, KvOutcome, Op, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
 use scenario::{Expectation, unmet};
 use tracecheck_judge::Witness;
@@ -17,6 +17,8 @@ pub struct Unanswered {
 struct PendingOp {
     /// The servers that have received the operation but not responded, in order of arrival.
     pending_servers: Vec<(Server, Stamp)>,
+    /// How often each server has refused it, and the record of the last refusal.
+    refusals: SortedMap<Server, (u32, Option<Stamp>)>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
     /// The record in which the client received a response, unless it has sent the request again
@@ -51,6 +53,20 @@ impl Unanswered {
                     pending.pending_servers.remove(index);
                 }
             }
+            Event::GetResult { op, outcome } | Event::PutResult { op, outcome } => {
+                if let (Some(pending), KvOutcome::Failed {} | KvOutcome::Unknown {}) =
+                    (self.pending.get_mut(op), outcome)
+                {
+                    let refusals = pending.refusals.get_or_default(server);
+                    *refusals = (refusals.0 + 1, Some(record.at));
+                }
+            }
+            // The requests that a server had received before a crash are gone.
+            Event::ServerStart { .. } => {
+                for pending in self.pending.values_mut() {
+                    pending.pending_servers.retain(|(other, _)| *other != server);
+                }
+            }
             Event::Executed { op, index, .. } => {
                 if let Some(pending) = self.pending.get_mut(op) {
                     pending.executed.insert(server, *index);
@@ -81,6 +97,9 @@ impl Unanswered {
     /// Describes the failure if a server has not responded to an operation. Blames the last server
     /// that received the operation, because the others are waiting for its reply.
     pub fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
+        if let Some(failure) = self.repeated_refusals(within_ms) {
+            return Some(failure);
+        }
         let as_unanswered = |(op, pending): &(Op, PendingOp)| {
             Some((*op, *pending.pending_servers.last()?, pending.executed.clone()))
         };
@@ -99,12 +118,37 @@ impl Unanswered {
         };
         Some(unmet(
             "the course's design",
-            format!("{server} {progress}, but did not respond within {within_ms} ms.{suffix}"),
+            format!(
+                "{server} {progress}, and had not responded to that request when the clients' \
+                 last {within_ms} ms were over.{suffix}"
+            ),
             format!(
                 "All servers are running and can reach each other: {server} should have \
                  {expected_action}."
             ),
             vec![Witness { at, note: format!("{op}, not answered") }],
+        ))
+    }
+
+    /// Describes the failure if servers do respond to an operation, but only with refusals. Names
+    /// the server that has refused one most often.
+    fn repeated_refusals(&self, within_ms: u64) -> Option<Expectation> {
+        let refusals = self.pending.iter().flat_map(|(op, pending)| {
+            pending.refusals.iter().map(move |(server, (count, at))| (*count, *op, *server, *at))
+        });
+        let (count, op, server, at) = refusals.max_by_key(|(count, ..)| *count)?;
+        (count > 1).then_some(())?;
+        Some(unmet(
+            "the course's design",
+            format!(
+                "{server} refused {op} {count} times, and its client still had no result when the \
+                 clients' last {within_ms} ms were over."
+            ),
+            format!(
+                "All servers are running and can reach each other, so the coordinator should have \
+                 executed {op} and returned its result."
+            ),
+            vec![Witness { at: at?, note: "the last refusal".to_owned() }],
         ))
     }
 }

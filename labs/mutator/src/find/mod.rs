@@ -158,8 +158,7 @@ impl Finder<'_> {
         self.variables.truncate(outer_count);
     }
 
-    // ----
-    // Statements ----------------------------------------------------------------------------------
+    // ---- Statements -----------------------------------------------------------------------------
 
     fn mutate_statement(&mut self, block: &Block, index: usize) {
         let statement = &block.stmts[index];
@@ -252,8 +251,7 @@ impl Finder<'_> {
         }
     }
 
-    // ----
-    // Values --------------------------------------------------------------------------------------
+    // ---- Values ---------------------------------------------------------------------------------
 
     /// Mutates a value that is passed on: adds or subtracts one, or negates a method call that
     /// returns a boolean.

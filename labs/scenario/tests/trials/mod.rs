@@ -7,6 +7,7 @@ tests! {
     behaves_like_a_test_binary,
     #[cfg(target_os = "linux")]
     unmatched_filter_is_explained,
+    the_last_screen_names_the_report_to_start_with,
     a_script_runs_once,
     seeds_come_from_the_environment,
     invalid_environment_variables_are_reported,
@@ -32,6 +33,20 @@ fn behaves_like_a_test_binary() {
         !invalid_output.status.success()
             && text(&invalid_output.stderr).contains("--no-such-option")
     );
+}
+
+fn the_last_screen_names_the_report_to_start_with() {
+    let traces = temp_dir();
+    let last_screen = |filter: &str| {
+        let output = text(&run_fake_suite(&[filter], &[], traces.path()).stdout);
+        let (_, after) = output.split_once("test result:").expect("the tests have ended");
+        after.split_once('\n').expect("the line ends").1.trim().to_owned()
+    };
+    let summary = last_screen("lab2a");
+    assert!(summary.starts_with("7 tests failed") && summary.lines().count() <= 20, "{summary}");
+    assert_contains(&summary, "  happened    ");
+    assert_contains(&summary, "  replay      cargo labs replay lab2a_");
+    assert_eq!(last_screen("lab2a_02"), "", "a single report is on the last screen already");
 }
 
 /// As in `cargo test | head`.

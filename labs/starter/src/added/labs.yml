@@ -28,7 +28,7 @@ jobs:
       - run: rustup toolchain install stable --profile minimal && rustup default stable
       - uses: Swatinem/rust-cache@v2
       - name: build
-        run: cargo build --workspace --tests
+        run: cargo build --tests
       - name: test the implemented parts
         run: |
           failed=

@@ -49,7 +49,7 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     }
     let mut program = None;
     report(|| {
-        tree.write(&Handout { new_body: program::body, ..Handout::default() })?;
+        tree.write(&Handout { new_body: program::body, keeps_fields: true, ..Handout::default() })?;
         program = Some(Program::build(&tree)?);
         Ok("built the test program for all parts".to_owned())
     })?;

@@ -42,6 +42,7 @@ impl Script {
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
+            skips_redundant_writes: false,
             max_entries: 256,
             max_chunk: 512,
             invariants: false,
@@ -120,7 +121,10 @@ impl Script {
                 drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?))
             }
             "replicate" => self.replicate = true,
-            "durable" => self.durable = true,
+            "durable" => {
+                self.durable = true;
+                self.skips_redundant_writes = rest == ["skip-redundant"];
+            }
             "invariants" => self.invariants = true,
             "committed" => self.committed = rest.first()?.parse().ok()?,
             "max_entries" => self.max_entries = size()?,

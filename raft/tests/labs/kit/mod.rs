@@ -1,6 +1,7 @@
 //! Tests of the kit itself. Students are not graded on them, and a starter has no `kit` module.
 
 mod attacks;
+mod batching;
 mod burst;
 mod golden;
 mod idle;
@@ -46,6 +47,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("scenario_table_is_consistent", scenario_table_is_consistent),
         ("two_processes_write_the_same_trace", two_processes_write_the_same_trace),
         ("three_processes_over_tcp", processes::three_processes_over_tcp),
+        ("a_group_shares_one_message", batching::a_group_shares_one_message),
         ("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst),
         ("large_writes_are_delivered", burst::large_writes_are_delivered),
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),

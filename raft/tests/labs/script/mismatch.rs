@@ -25,7 +25,7 @@ impl World {
     /// Returns the first difference between a server and the expectation.
     pub(super) fn mismatch(&self, server: Server, expected: &Expected) -> Option<Mismatch> {
         let Some(real) = self.real.get(&server) else {
-            let log = &self.scripted.get(&server)?.log.entries;
+            let log = &self.scripted.get(&server)?.log.to_log();
             return log_mismatch(server, None, log, expected);
         };
         let state = real.core.state();

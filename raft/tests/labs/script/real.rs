@@ -27,6 +27,7 @@ pub(super) struct RealServer {
     observer: Observer,
     release: Release,
     storage: Storage,
+    skips_redundant_writes: bool,
     /// Writes that no `sync` line has covered: their numbers, and the durable state that results
     /// from them.
     unsynced: VecDeque<(u64, Durable, Write)>,
@@ -68,6 +69,7 @@ impl RealServer {
         me: Server,
         config: Config,
         saved: Option<Saved>,
+        skips_redundant_writes: bool,
         packets: &mut Vec<Packet>,
     ) -> RealServer {
         let host = sim.start(me.into());
@@ -80,10 +82,13 @@ impl RealServer {
             }
         }
         let disk = storage.image().clone();
-        let (core, effects) = sim.on_sync(me.into(), || match scenario::connect(sim.seed()) {
+        let (core, mut effects) = sim.on_sync(me.into(), || match scenario::connect(sim.seed()) {
             Some(core) => start_isolated(me, &config, &disk, true, core),
             None => start_in_process(me, config.clone(), disk.clone()),
         });
+        if skips_redundant_writes {
+            remove_repeated_writes(&disk, &mut effects);
+        }
         let observer =
             Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &disk, &effects, host.recorder());
@@ -102,6 +107,7 @@ impl RealServer {
             observer,
             release,
             storage,
+            skips_redundant_writes,
             unsynced,
             disk,
             partially_synced,
@@ -160,12 +166,16 @@ impl RealServer {
         let mut peers = self.core.membership().others(self.me);
         let mut effects = Vec::new();
         self.sim.on_sync(self.me.into(), || self.core.step(&input, &mut effects));
-        let effects: Vec<Effect> = decode(&encode(&effects)).expect("effects can be serialized");
+        let mut effects: Vec<Effect> =
+            decode(&encode(&effects)).expect("effects can be serialized");
         let request_of = |call: Call| self.calls.get(&call).map(|pending| &pending.req);
         peers.extend(self.core.membership().others(self.me));
         if let Err(problem) = sanity::check(self.me, &effects, |to| peers.contains(&to), request_of)
         {
             panic!("the core of {} returned invalid output: {problem}", self.me);
+        }
+        if self.skips_redundant_writes {
+            remove_repeated_writes(self.storage.image(), &mut effects);
         }
         let after = self.core.state();
         let membership = self.core.membership();
@@ -184,8 +194,13 @@ impl RealServer {
                 }
                 Effect::StopTimer(timer) => drop(self.timers.remove(&timer)),
                 Effect::Write(write) => {
+                    // A restart discards the entries that a snapshot covers in any case, so a core
+                    // may compact its disk at any time, and no message needs to wait for that.
+                    let is_redundant =
+                        self.skips_redundant_writes && matches!(write, Write::Compact { .. });
                     let durable = self.storage.write(write.clone());
-                    let number = self.release.wrote();
+                    let number =
+                        if is_redundant { self.release.last_write() } else { self.release.wrote() };
                     self.unsynced.push_back((number, durable, write));
                     if self.config.durability == Durability::Assumed {
                         self.release.synced(number);
@@ -283,4 +298,15 @@ impl RealServer {
             }
         }
     }
+}
+
+/// Removes the writes that would leave a disk with this content unchanged.
+fn remove_repeated_writes(disk: &Saved, effects: &mut Vec<Effect>) {
+    let mut disk = disk.clone();
+    effects.retain(|effect| {
+        let Effect::Write(write) = effect else { return true };
+        let before = encode(&disk);
+        apply(&mut disk, write);
+        encode(&disk) != before
+    });
 }

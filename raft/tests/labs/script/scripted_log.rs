@@ -1,110 +1,77 @@
-//! The log of a scripted server.
+//! The log of a scripted server: what a script has told it, and which replies follow from that.
 //!
-//! As a follower, it accepts entries from a leader and rejects those that do not match, with a
-//! hint. As a leader, it never contradicts itself about an entry.
+//! Decision: it finds its replies by looking up positions in a map. Rejected:
+//! the steps of Figure 2 on a `Log`, which students could paste into their stubs.
 
 use raft::core::{
-    AppendArgs, AppendReply, Change, Conflict, Index, InstallArgs, InstallReply, Log, Req, Saved,
-    Server, Term, VoteArgs,
+    AppendArgs, AppendReply, Change, Conflict, Entry, Index, InstallArgs, InstallReply, Log, Saved,
+    Server, Term,
 };
 use std::collections::BTreeMap;
 
-#[derive(Default)]
+/// The index and term of an entry.
+type Position = (Index, Term);
+
 pub(super) struct ScriptedLog {
     /// The highest term it has seen.
     pub(super) term: Term,
-    pub(super) entries: Log,
+    /// The entries, preceded by the last one in the snapshot or by a placeholder at index 0.
+    pub(super) history: BTreeMap<Index, Entry>,
     /// A term in which it was the leader, and the terms of the entries that it sent in that term.
     announced: (Term, BTreeMap<Index, Term>),
 }
 
 impl ScriptedLog {
-    pub(super) fn from_saved(saved: Saved) -> Self {
-        ScriptedLog { term: saved.hard.term, entries: saved.log, ..ScriptedLog::default() }
+    pub(super) fn from_saved(Saved { hard, log, .. }: Saved) -> Self {
+        let mut history = starting_at(log.base());
+        history.extend((log.base().0 + 1..).zip(log.entries().iter().cloned()));
+        ScriptedLog { term: hard.term, history, announced: Default::default() }
     }
 
-    /// Returns the index and term of the last entry.
-    pub(super) fn last(&self) -> (Index, Term) {
-        (self.entries.last_index(), self.entries.last_term())
+    fn positions(&self) -> impl Iterator<Item = Position> {
+        self.history.iter().map(|(index, entry)| (*index, entry.term))
     }
 
-    /// Handles AppendEntries (Figure 2), and returns the reply and the change to the log.
+    fn contains(&self, position: Position) -> bool {
+        self.positions().any(|known| known == position)
+    }
+
+    pub(super) fn last(&self) -> Position {
+        self.positions().last().unwrap_or_default()
+    }
+
+    pub(super) fn to_log(&self) -> Log {
+        let start = self.positions().next().unwrap_or_default();
+        Log::after(start, self.history.values().skip(1).cloned().collect())
+    }
+
+    /// Returns the reply to AppendEntries, and the change to the log.
     pub(super) fn append(&mut self, args: &AppendArgs) -> (AppendReply, Option<Change>) {
-        let mut reply =
-            AppendReply { term: self.term.max(args.term), success: false, conflict: None };
-        if args.term < self.term {
-            return (reply, None);
-        }
-        self.term = args.term;
-        let local_term = self.entries.term_at(args.prev_index);
-        if !args.is_bare() && local_term != Some(args.prev_term) {
-            let index = match local_term {
-                Some(_) => self.entries.first_of_term_at(args.prev_index),
-                None => self.entries.last_index() + 1,
-            };
-            reply.conflict = Some(Conflict { term: local_term, index });
-            return (reply, None);
-        }
-        reply.success = true;
-        (reply, self.merge_entries(args))
+        self.term = self.term.max(args.term);
+        let is_current = self.term == args.term;
+        let fits = args.is_bare() || self.contains((args.prev_index, args.prev_term));
+        let success = is_current && fits;
+        let conflict = (is_current && !fits).then(|| self.hint(args.prev_index));
+        let change = if success { self.adopt(args) } else { None };
+        (AppendReply { term: self.term, success, conflict }, change)
     }
 
-    /// Explains why no correct server would grant this vote or pre-vote, and what the candidate
-    /// should have sent. `reply_term` is the term of the reply to a pre-vote.
-    pub(super) fn vote_objection(
-        &self,
-        me: Server,
-        req: &Req,
-        granted: Option<bool>,
-        reply_term: Option<Term>,
-    ) -> Option<(String, String)> {
-        let (Req::PreVote(args) | Req::Vote(args)) = req else { return None };
-        let VoteArgs { term, candidate, last_index, last_term } = *args;
-        let pre_vote = matches!(req, Req::PreVote(_));
-        let own_term = if pre_vote { reply_term.unwrap_or(self.term) } else { self.term };
-        if granted != Some(true) {
-            None
-        } else if term < own_term + Term::from(pre_vote) {
-            let vote = if pre_vote { "pre-vote" } else { "vote" };
-            Some((
-                format!(
-                    "{candidate} asked {me} for its {vote} in term {term}, but {me} is in term \
-                     {own_term}."
-                ),
-                format!(
-                    "{candidate} should request votes in the term after the latest one it has seen \
-                     (§5.2)."
-                ),
-            ))
-        } else if (last_term, last_index) < (self.last().1, self.last().0) {
-            let (index, term) = self.last();
-            Some((
-                format!(
-                    "{candidate} told {me} that its log ends with entry {last_index} of term \
-                     {last_term}, but {me}'s log ends with entry {index} of term {term}."
-                ),
-                format!(
-                    "{candidate} should have sent the last entry of its own log, which is at least \
-                     as up to date (§5.4.1)."
-                ),
-            ))
-        } else {
-            None
-        }
+    fn hint(&self, rejected: Index) -> Conflict {
+        let term = self.history.get(&rejected).map(|entry| entry.term);
+        let earlier = self.positions().skip(1).take_while(|(_, other)| Some(*other) != term);
+        let start = self.positions().next().unwrap_or_default().0;
+        Conflict { term, index: start + earlier.count() as Index + 1 }
     }
 
-    /// Appends missing entries and replaces conflicting ones.
-    fn merge_entries(&mut self, args: &AppendArgs) -> Option<Change> {
-        let new_entries = args.entries.iter().zip(args.prev_index + 1..);
-        let (_, from) = new_entries
-            .clone()
-            .find(|(entry, index)| self.entries.term_at(*index) != Some(entry.term))?;
-        let entries = new_entries
-            .filter(|(_, index)| *index >= from)
-            .map(|(entry, _)| entry.clone())
-            .collect();
-        let change = Change { from, entries };
-        self.entries.rewrite(&change);
+    /// Makes the history agree with the message.
+    fn adopt(&mut self, args: &AppendArgs) -> Option<Change> {
+        let mut sent: BTreeMap<Index, Entry> =
+            (args.prev_index + 1..).zip(args.entries.iter().cloned()).collect();
+        sent.retain(|index, entry| !self.contains((*index, entry.term)));
+        let change =
+            Change { from: *sent.keys().next()?, entries: sent.values().cloned().collect() };
+        self.history.split_off(&change.from);
+        self.history.append(&mut sent);
         Some(change)
     }
 
@@ -112,8 +79,10 @@ impl ScriptedLog {
     pub(super) fn install(&mut self, args: &InstallArgs) -> InstallReply {
         let installed = args.done && args.term >= self.term;
         self.term = self.term.max(args.term);
+        let end = (args.last_index, args.last_term);
         if installed {
-            self.entries.compact((args.last_index, args.last_term));
+            let rest = self.contains(end).then(|| self.history.split_off(&end.0));
+            self.history = rest.unwrap_or_else(|| starting_at(end));
         }
         InstallReply { term: self.term, received: args.offset + args.data.len() as u64, installed }
     }
@@ -140,6 +109,10 @@ impl ScriptedLog {
             );
         }
         // The entries before the message are unknown.
-        if args.prev_index > self.entries.last_index() { None } else { self.merge_entries(args) }
+        if args.prev_index > self.last().0 { None } else { self.adopt(args) }
     }
+}
+
+fn starting_at((index, term): Position) -> BTreeMap<Index, Entry> {
+    [(index, Entry { term, command: None })].into()
 }

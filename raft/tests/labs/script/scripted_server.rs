@@ -83,14 +83,59 @@ impl World {
             return Err(self.no_such_message(text, candidate, me));
         };
         let packet = self.packets.remove(position);
+        if granted == Some(true) {
+            self.check_vote_request(me, packet.message.request(), term)?;
+        }
         if let Some(scripted) = self.scripted.get_mut(&me) {
-            // The script calls for a vote that no correct server would grant.
-            if let Some((message, expected)) =
-                scripted.log.vote_objection(me, packet.message.request(), granted, term)
-            {
-                return Err(self.unmet(message, &expected, candidate, "its last event"));
-            }
             self.packets.extend(scripted.answer(&packet, granted.unwrap_or(false), term));
+        }
+        Ok(())
+    }
+
+    /// Checks a request that the script grants, assuming that the candidate has described itself
+    /// correctly. `reply_term` is the term of the reply to a pre-vote.
+    fn check_vote_request(
+        &self,
+        me: Server,
+        req: &Req,
+        reply_term: Option<Term>,
+    ) -> ScenarioResult {
+        let (Req::PreVote(args) | Req::Vote(args)) = req else { return Ok(()) };
+        let VoteArgs { term, candidate, last_index, last_term } = *args;
+        let Some(voter) = self.scripted.get(&me) else { return Ok(()) };
+        let fail = |message, expected: String| {
+            Err(self.unmet(message, &expected, candidate, "its last event"))
+        };
+
+        let is_pre_vote = matches!(req, Req::PreVote(_));
+        let own_term = reply_term.filter(|_| is_pre_vote).unwrap_or(voter.log.term);
+        if term < own_term + Term::from(is_pre_vote) {
+            let vote = if is_pre_vote { "pre-vote" } else { "vote" };
+            return fail(
+                format!(
+                    "{candidate} asked {me} for its {vote} in term {term}, but {me} is in term \
+                     {own_term}."
+                ),
+                format!(
+                    "{candidate} should request votes in the term after the latest one it has seen \
+                     (§5.2)."
+                ),
+            );
+        }
+
+        let Some(real) = self.real.get(&candidate) else { return Ok(()) };
+        let state = real.core.state();
+        let is_current = matches!(state.role, Role::PreCandidate | Role::Candidate)
+            && state.term + Term::from(is_pre_vote) == term;
+        if is_current && (last_index, last_term) != (state.last_index, state.last_term) {
+            return fail(
+                format!(
+                    "{candidate} told {me} that its log ends with entry {last_index} of term \
+                     {last_term}, but it ends with entry {} of term {}.",
+                    state.last_index, state.last_term
+                ),
+                format!("{candidate} should have sent the last entry of its own log (§5.4.1)."),
+            );
         }
         Ok(())
     }
@@ -200,7 +245,7 @@ impl ScriptedServer {
         while self.commit < args.commit.min(self.log.last().0) {
             self.commit += 1;
             let index = self.commit;
-            if let Some(entry) = self.log.entries.entry(index) {
+            if let Some(entry) = self.log.history.get(&index) {
                 let entry_term = entry.term;
                 let operation = operation(entry);
                 recorder.record(

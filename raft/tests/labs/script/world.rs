@@ -101,6 +101,7 @@ pub(super) struct World {
     monitor: Option<PropertyMonitor>,
     /// The step omitted from membership changes.
     pub(super) mode: Option<UnsafeMode>,
+    skips_redundant_writes: bool,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
 }
@@ -151,6 +152,7 @@ impl World {
             next_call: 0,
             monitor,
             mode,
+            skips_redundant_writes: script.skips_redundant_writes,
             disks,
         };
         for &server in &script.servers {
@@ -167,8 +169,9 @@ impl World {
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
+        let World { sim, config, skips_redundant_writes, packets, .. } = self;
         let real =
-            RealServer::start(&self.sim, server, self.config.clone(), saved, &mut self.packets)
+            RealServer::start(sim, server, config.clone(), saved, *skips_redundant_writes, packets)
                 .await;
         self.real.insert(server, real);
     }

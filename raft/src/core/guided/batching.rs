@@ -1,0 +1,77 @@
+//! The core's part of group commit: several steps share one AppendEntries message.
+//!
+//! Choice: students' code sees only what it must handle anyway, a full window and a lost message.
+//! Reason: `Progress` and `replicate` belong to students, who may rely on what their documentation
+//! says. Rejected: a `paused` field, which released solutions would neither declare nor check.
+
+use super::{Core, Effect, Input, Req, Server};
+
+/// The state of a follower's window before it was presented as full.
+struct Window {
+    server: Server,
+    in_flight: u8,
+    probing: bool,
+}
+
+impl Core {
+    /// Like [`step`](Core::step), but leaves replication to the proposal that must follow.
+    pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
+        let term = self.term;
+        if !self.leads(term) {
+            return self.step(input, out);
+        }
+        // A reply opens its sender's window, whatever it was before.
+        let sender = if let Input::Reply { from, .. } = input { Some(from) } else { None };
+        let first_effect = out.len();
+
+        let windows = self.fill_windows(sender);
+        self.step(input, out);
+        for Window { server, in_flight, probing } in windows {
+            if let Some(progress) = self.progress.get_mut(&server) {
+                progress.in_flight = progress.in_flight.saturating_sub(1) + in_flight;
+                progress.probing = probing;
+            }
+        }
+
+        if let Some(sender) = sender.filter(|_| self.leads(term)) {
+            self.drop_commit_message(sender, out, first_effect);
+        }
+    }
+
+    /// Presents the windows as full, and returns what they were. While the leader is probing, one
+    /// message fills a window, whichever size a student has chosen.
+    fn fill_windows(&mut self, except: Option<Server>) -> Vec<Window> {
+        let mut windows = Vec::new();
+        for (&server, progress) in &mut self.progress {
+            if Some(server) != except && progress.in_flight <= 1 {
+                let (in_flight, probing) = (progress.in_flight, progress.probing);
+                windows.push(Window { server, in_flight, probing });
+                (progress.in_flight, progress.probing) = (1, true);
+            }
+        }
+        windows
+    }
+
+    /// Reports a message as lost instead of sending it, if it carries only the commit index to a
+    /// follower that has every entry.
+    fn drop_commit_message(&mut self, follower: Server, out: &mut Vec<Effect>, first: usize) {
+        let last = self.log.last_index();
+        let Some(progress) = self.progress.get(&follower) else { return };
+        // A heartbeat that confirms reads cannot wait.
+        if progress.matched != last || progress.in_flight == 0 || !self.reads.is_empty() {
+            return;
+        }
+        let is_commit_message = |effect: &Effect| {
+            matches!(effect, Effect::Send { to, req: Req::Append(args), .. }
+                if *to == follower && args.prev_index == last)
+        };
+        let Some(position) = out[first..].iter().position(is_commit_message) else { return };
+
+        let probing = progress.probing;
+        out.remove(first + position);
+        self.on_entries_failed(follower);
+        if let Some(progress) = self.progress.get_mut(&follower) {
+            progress.probing = probing;
+        }
+    }
+}
