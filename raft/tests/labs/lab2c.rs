@@ -420,6 +420,7 @@ const CRASH_POINTS: Scenario = Scenario {
 
 /// Repeats the same short run, each time crashing a different server or using a later crash point.
 fn crash_points(_: u64) -> Run {
+    let mut last_crash = None;
     let mut point = 1;
     loop {
         let mut reached = false;
@@ -429,10 +430,13 @@ fn crash_points(_: u64) -> Run {
             if !matches!(run.ending, Ending::Completed) {
                 return run;
             }
+            if was_reached || last_crash.is_none() {
+                last_crash = Some(run);
+            }
         }
-        if !reached {
-            // All runs passed. Return one that crashed in the middle.
-            return run_with_crash(Server(1), point.div_ceil(2)).0;
+        // All runs passed. Return one in which a server restarted.
+        if let Some(run) = last_crash.take_if(|_| !reached) {
+            return run;
         }
         point += 1;
     }

@@ -42,7 +42,7 @@ impl Script {
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
-            skips_redundant_writes: false,
+            skip_redundant: false,
             max_entries: 256,
             max_chunk: 512,
             invariants: false,
@@ -121,10 +121,8 @@ impl Script {
                 drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?))
             }
             "replicate" => self.replicate = true,
-            "durable" => {
-                self.durable = true;
-                self.skips_redundant_writes = rest == ["skip-redundant"];
-            }
+            "durable" => self.durable = true,
+            "skip_redundant" => self.skip_redundant = true,
             "invariants" => self.invariants = true,
             "committed" => self.committed = rest.first()?.parse().ok()?,
             "max_entries" => self.max_entries = size()?,

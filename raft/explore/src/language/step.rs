@@ -209,8 +209,8 @@ pub struct Script {
     pub disks: SortedMap<Server, Saved>,
     pub replicate: bool,
     pub durable: bool,
-    /// Whether writes that make no difference after a restart need no `sync`.
-    pub skips_redundant_writes: bool,
+    /// Whether repeated writes need no `sync`, and repeated requests for a vote are lost.
+    pub skip_redundant: bool,
     pub max_entries: usize,
     pub max_chunk: usize,
     /// Whether the Figure 3 properties are checked after each step.

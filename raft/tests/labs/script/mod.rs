@@ -10,7 +10,7 @@
 //!
 //! A graded script must not depend on which harmless writes and messages a core leaves out. The
 //! variants `redundant-writes` and `redundant-messages` check this. A script that was recorded from
-//! a run counts every write, so `skip-redundant` is optional.
+//! a run counts every write and message, so `skip_redundant` is optional.
 //!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line
@@ -20,7 +20,7 @@
 //! disk s2 term=1 log=1                    the log of a scripted server
 //! replicate                               the servers have a log (without this line: lab 2A)
 //! durable                                 writes become durable only by `sync` (without this line: immediately)
-//! durable skip-redundant                  … except writes that make no difference after a restart
+//! skip_redundant                          repeated writes need no `sync`; repeated requests for a vote are lost
 //! max_entries 1                           the maximum number of entries in an AppendEntries message
 //! max_chunk 512                           the maximum number of snapshot bytes in an InstallSnapshot message
 //! invariants                              check the properties of Figure 3 after every step

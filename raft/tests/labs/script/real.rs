@@ -27,7 +27,9 @@ pub(super) struct RealServer {
     observer: Observer,
     release: Release,
     storage: Storage,
-    skips_redundant_writes: bool,
+    skip_redundant: bool,
+    /// The requests for votes and pre-votes since the election timer last fired.
+    campaign: Vec<(Server, Req)>,
     /// Writes that no `sync` line has covered: their numbers, and the durable state that results
     /// from them.
     unsynced: VecDeque<(u64, Durable, Write)>,
@@ -69,7 +71,7 @@ impl RealServer {
         me: Server,
         config: Config,
         saved: Option<Saved>,
-        skips_redundant_writes: bool,
+        skip_redundant: bool,
         packets: &mut Vec<Packet>,
     ) -> RealServer {
         let host = sim.start(me.into());
@@ -86,7 +88,7 @@ impl RealServer {
             Some(core) => start_isolated(me, &config, &disk, true, core),
             None => start_in_process(me, config.clone(), disk.clone()),
         });
-        if skips_redundant_writes {
+        if skip_redundant {
             remove_repeated_writes(&disk, &mut effects);
         }
         let observer =
@@ -107,7 +109,8 @@ impl RealServer {
             observer,
             release,
             storage,
-            skips_redundant_writes,
+            skip_redundant,
+            campaign: Vec::new(),
             unsynced,
             disk,
             partially_synced,
@@ -174,8 +177,9 @@ impl RealServer {
         {
             panic!("the core of {} returned invalid output: {problem}", self.me);
         }
-        if self.skips_redundant_writes {
+        if self.skip_redundant {
             remove_repeated_writes(self.storage.image(), &mut effects);
+            self.remove_repeated_requests(&input, &mut effects);
         }
         let after = self.core.state();
         let membership = self.core.membership();
@@ -183,6 +187,23 @@ impl RealServer {
         let step = Step { input: &input, cause, before, effects: &effects, after, membership, log };
         self.observer.observe(step, self.host.recorder());
         self.perform(effects, packets);
+    }
+
+    /// Loses the requests for votes that the server has already sent in this attempt.
+    fn remove_repeated_requests(&mut self, input: &Input, effects: &mut Vec<Effect>) {
+        if matches!(input, Input::Timer(Timer::Election)) {
+            self.campaign.clear();
+        }
+        effects.retain(|effect| {
+            let Effect::Send { to, req: req @ (Req::PreVote(_) | Req::Vote(_)), .. } = effect
+            else {
+                return true;
+            };
+            let request = (*to, req.clone());
+            let is_new = !self.campaign.contains(&request);
+            self.campaign.push(request);
+            is_new
+        });
     }
 
     fn perform(&mut self, effects: Vec<Effect>, packets: &mut Vec<Packet>) {
@@ -197,7 +218,7 @@ impl RealServer {
                     // A restart discards the entries that a snapshot covers in any case, so a core
                     // may compact its disk at any time, and no message needs to wait for that.
                     let is_redundant =
-                        self.skips_redundant_writes && matches!(write, Write::Compact { .. });
+                        self.skip_redundant && matches!(write, Write::Compact { .. });
                     let durable = self.storage.write(write.clone());
                     let number =
                         if is_redundant { self.release.last_write() } else { self.release.wrote() };

@@ -101,7 +101,7 @@ pub(super) struct World {
     monitor: Option<PropertyMonitor>,
     /// The step omitted from membership changes.
     pub(super) mode: Option<UnsafeMode>,
-    skips_redundant_writes: bool,
+    skip_redundant: bool,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
 }
@@ -152,7 +152,7 @@ impl World {
             next_call: 0,
             monitor,
             mode,
-            skips_redundant_writes: script.skips_redundant_writes,
+            skip_redundant: script.skip_redundant,
             disks,
         };
         for &server in &script.servers {
@@ -169,10 +169,9 @@ impl World {
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
-        let World { sim, config, skips_redundant_writes, packets, .. } = self;
+        let World { sim, config, skip_redundant, packets, .. } = self;
         let real =
-            RealServer::start(sim, server, config.clone(), saved, *skips_redundant_writes, packets)
-                .await;
+            RealServer::start(sim, server, config.clone(), saved, *skip_redundant, packets).await;
         self.real.insert(server, real);
     }
 

@@ -6,7 +6,7 @@ use crate::wording::{join_and, message_name, role_name, server_or_none, timer_na
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
-use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term, Timer};
 
 pub(crate) const E9: RuleInfo = RuleInfo {
     id: "E9",
@@ -93,7 +93,9 @@ impl Rule for IgnoresStaleMessages {
         let normalized_state = State { leader_id: before.leader_id, role, ..after };
         let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
 
-        let timers: Vec<String> = armed.iter().map(|timer| timer_name(*timer).to_owned()).collect();
+        // A leader may send its next heartbeats early for any reason.
+        let timers = armed.iter().filter(|timer| **timer != Timer::Heartbeat);
+        let timers: Vec<String> = timers.map(|timer| timer_name(*timer).to_owned()).collect();
         if !timers.is_empty() {
             changes.push(format!("reset its {}", join_and(&timers)));
         }
