@@ -41,7 +41,8 @@ pub enum Command {
     /// Run all scenarios against each correct variant in grading/variants, and report any that
     /// fail.
     ///
-    /// The first seed also runs without the hooks in the C library, as on macOS and Windows.
+    /// The first seed also runs without the hooks in the C library, as on macOS and Windows, unless
+    /// the variant uses a HashMap.
     #[command(
         after_help = "Example:\n  cargo kit variants --seeds 100\n\nExit codes: 0 every variant \
                       passed; 1 some did not; 2 the command could not run."

@@ -38,7 +38,10 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
-        let run = |suites: &[Suite]| attempt::run_with_and_without_hooks(suites, seeds, limits);
+        // Only the hooks make the order of a HashMap reproducible; see labs/PLATFORMS.md.
+        let needs_hooks = variant.edits.iter().any(|edit| edit.new.contains("HashMap"));
+        let run = if needs_hooks { attempt::run } else { attempt::run_with_and_without_hooks };
+        let run = |suites: &[Suite]| run(suites, seeds, limits);
         let built = bench.build_change(job, variant.change())?;
         bench::attempt(built, run).map(|trial| result_line(variant, seeds, trial))
     };

@@ -7,7 +7,7 @@ use tracecheck::schema::{Action, Kind, State};
 const ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![valid_snapshots(), identical_snapshots()]
+    vec![valid_snapshots(), unchanged_snapshots()]
 }
 
 /// s1 is the leader and has replicated its four entries to s2.
@@ -119,10 +119,15 @@ fn valid_snapshots() -> Cases {
 }
 
 #[rustfmt::skip]
-fn identical_snapshots() -> Cases {
+fn unchanged_snapshots() -> Cases {
     let committed = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES).clone();
     let valid_script = || committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 1, 7).take_snapshot(2, 3, 1, 7)
         .take_snapshot(2, 4, 1, 7).clone();
+    let two_encodings = || committed().take_snapshot(1, 3, 1, 7).take_snapshot(2, 3, 1, 8).clone();
+    let after = State { term: 1, commit_index: 3, last_index: 3, last_term: 1, ..INITIAL_STATE };
+    let preloaded = Script::started(3).each(1..=2, |script, n| {
+        script.restored(n as u8, (1, None), (3, 1), &[]).installed(n as u8, 3, 1, n)
+    }).end();
     Cases::of("L12")
         .fail("an index that is one too low", committed().take_snapshot(1, 3, 1, 7).snapshot(1, 2, 1, 7).end(),
             "s1 has a snapshot with index 2, but its data is the state after entry 3.",
@@ -134,9 +139,19 @@ fn identical_snapshots() -> Cases {
         .fail("old data with a new index", committed().take_snapshot(1, 2, 1, 7).snapshot(1, 4, 1, 7).end(),
             "s1 has a snapshot with index 4, but its data is the state after entry 2.",
             &["s1#19 the state after entry 2", "s1#20 a snapshot with index 4 and term 1"])
-        .fail("different data", committed().take_snapshot(1, 3, 1, 7).take_snapshot(2, 3, 1, 8).end(),
-            "s2 has a snapshot up to entry 3 whose data differs from the snapshot on s1.",
-            &["s1#19 the first record of the snapshot", "s2#14 a snapshot with index 3 and term 1"])
+        .fail("changed before it is written", committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 1, 8).end(),
+            "s1 has a snapshot up to entry 3 whose data differs from every earlier snapshot with \
+             that index.",
+            &["s1#19 other data", "s1#20 a snapshot with index 3 and term 1"])
+        .fail("a mixture of two encodings", two_encodings().snapshot(1, 3, 1, 9).end(),
+            "s1 has a snapshot up to entry 3 whose data differs from every earlier snapshot with \
+             that index.",
+            &["s1#19 other data", "s2#14 other data", "s1#20 a snapshot with index 3 and term 1"])
+        .fail("changed on the disk",
+            two_encodings().restart(2, after).restored(2, (1, None), (3, 1), &[]).installed(2, 3, 1, 9).end(),
+            "s2 has a snapshot up to entry 3 whose data differs from every earlier snapshot with \
+             that index.",
+            &["s1#19 other data", "s2#14 other data", "s2.2#3 a snapshot with index 3 and term 1"])
         .fail("a different term than the committed entry", committed().take_snapshot(1, 3, 2, 7).end(),
             "s1 has a snapshot up to entry 3 with term 2, but entry 3 was committed with term 1.",
             &["s1#16 entry 3 of term 1", "s1#19 a snapshot with index 3 and term 2"])
@@ -144,6 +159,10 @@ fn identical_snapshots() -> Cases {
             "s1 has a snapshot up to entry 3 with term 2, but the one on s1 has term 1.",
             &["s1#19 has term 1", "s1#20 a snapshot with index 3 and term 2"])
         .pass("the same snapshot on all servers", valid_script().end(), 4)
+        .pass("two encodings, and a copy of the second", two_encodings().snapshot(1, 3, 1, 8).end(), 3)
+        .pass("two encodings from before the trace", preloaded, 2)
+        .unknown("the original is in a gap",
+            committed().take_snapshot(1, 3, 1, 7).skip(s(2), 1).snapshot(2, 3, 1, 8).end(), "1 record of s2")
         .pass("from a leader simulated by the test", installs(&mut Script::started(3).scripted(1), 2, 2), 2)
         .unknown("a gap", valid_script().skip(s(2), 1).take_snapshot(2, 4, 1, 7).end(), "1 record of s2")
 }

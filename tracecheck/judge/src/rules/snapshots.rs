@@ -1,9 +1,9 @@
-//! Snapshots cover committed entries only (L10) and are identical on all servers (L12).
+//! Snapshots cover committed entries only (L10) and are stored and sent unchanged (L12).
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use rustc_hash::FxHashMap;
-use tracecheck_schema::{Action, Event, Index, Node, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 
 pub(crate) const L10: RuleInfo = RuleInfo {
     id: "L10",
@@ -222,108 +222,122 @@ impl Rule for ValidSnapshots {
 pub(crate) const L12: RuleInfo = RuleInfo {
     id: "L12",
     lab: "2D",
-    sentence: "Snapshots with the same index have the same term and data on all servers, and match \
-               the committed log.",
+    sentence: "A snapshot has the term of the committed entry at its index, and is stored and sent \
+               with the data that a service provided for that index.",
     source: "Raft §7 (the snapshot replaces the entries up to its last included index); Figure 13",
     explanation: "\
-A snapshot is the state after a certain entry, and contains the index and term of that entry. Every server that
-applies the log up to that entry has the same state, so snapshots with the same index have the same data.
-If the index is one too low, the next entry is applied twice after an install; if it is one too high, an
-entry is never applied.
+A snapshot is the state after a certain entry, and contains the index and term of that entry. If the index is one
+too low, the next entry is applied twice after an install; if it is one too high, an entry is never applied.
+Two services may encode the same state differently, for example in the order of a HashMap, so their bytes are not
+compared; K5 and G5 check the keys in them. But Raft must store and send each snapshot byte for byte.
 Common bugs: reading lastApplied for the index after more entries were applied; using the current term instead
-of the term of the entry; storing the data of an older snapshot with a new index.",
+of the term of the entry; storing the data of an older snapshot with a new index; joining chunks in the wrong
+order, or chunks from different leaders.",
     example: include_str!("examples/L12.jsonl"),
     wants: Wants::Only(&[
+        Action::Restored,
         Action::CoordCommit,
         Action::SnapshotTaken,
         Action::SnapshotWrite,
         Action::SnapshotInstalled,
     ]),
-    make: || Box::new(IdenticalSnapshots::default()),
+    make: || Box::new(UnchangedSnapshots::default()),
 };
 
 #[derive(Default)]
-struct IdenticalSnapshots {
-    /// The first snapshot at each index: its term, its digest and the record.
-    snapshots: FxHashMap<Index, (Term, u64, Stamp)>,
+struct UnchangedSnapshots {
+    /// The term and the record of the first snapshot at each index.
+    terms: FxHashMap<Index, (Term, Stamp)>,
+    /// The digest and the first record of each different snapshot at an index.
+    originals: FxHashMap<Index, Vec<(u64, Stamp)>>,
     /// The index and record of each snapshot that a service created, keyed by digest.
-    snapshots_by_digest: FxHashMap<u64, (Index, Stamp)>,
+    taken: FxHashMap<u64, (Index, Stamp)>,
+    /// The index of the snapshot that a server had before the trace began, until it is restored.
+    preloaded: PerServer<Option<Index>>,
 }
 
-impl IdenticalSnapshots {
-    fn check_snapshot(
+impl UnchangedSnapshots {
+    /// Checks that a snapshot that is written or installed is a copy of an original.
+    fn check_copy(&self, server: Server, index: Index, digest: u64) -> Option<Failure> {
+        let originals = self.originals.get(&index).map_or(&[][..], Vec::as_slice);
+        if originals.iter().any(|(original, _)| *original == digest) {
+            return None;
+        }
+        if let Some(origin) = self.taken.get(&digest) {
+            return Some(wrong_index_failure(server, index, *origin));
+        }
+        // A leader that the test simulates records nothing, so the first copy is the original.
+        if originals.is_empty() {
+            return None;
+        }
+
+        let failure = Failure::new(
+            format!(
+                "{server} has a snapshot up to entry {index} whose data differs from every earlier \
+                 snapshot with that index."
+            ),
+            format!("{server} should have exactly the bytes that the snapshot was created with."),
+        );
+        Some(failure.shown_by_all(originals.iter().map(|(_, at)| (*at, "other data"))))
+    }
+
+    /// Checks a snapshot's term against earlier snapshots at its index, or else against the log.
+    fn check_term(
         &self,
         cx: &Context,
+        server: Server,
         index: Index,
         term: Term,
-        digest: u64,
-        record: &Record,
     ) -> Option<Failure> {
-        let server = record.at.node;
-        let origin = self
-            .snapshots_by_digest
-            .get(&digest)
-            .filter(|(snapshot_index, _)| *snapshot_index != index)
-            .copied();
-
-        let wrong_term_failure = |message: String, expected_term: Term, at: Stamp, note: String| {
-            let expected = format!(
-                "{server} should have used term {expected_term}, the term of entry {index}, for \
-                 the snapshot."
-            );
-            Some(Failure::new(message, expected).shown_by(at, note))
+        let (expected, contrast, at, note) = match self.terms.get(&index) {
+            Some(&(first, _)) if first == term => return None,
+            Some(&(first, at)) => {
+                let contrast = format!("the one on {} has term {first}", at.node);
+                (first, contrast, at, format!("has term {first}"))
+            }
+            None => {
+                let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
+                let committed = commit.entry_term;
+                let contrast = format!("entry {index} was committed with term {committed}");
+                (committed, contrast, commit.at, format!("entry {index} of term {committed}"))
+            }
         };
 
-        match self.snapshots.get(&index) {
-            Some(&(_, first_digest, at)) if first_digest != digest => Some(match origin {
-                Some(origin) => wrong_index_failure(server, index, origin),
-                None => Failure::new(
-                    format!(
-                        "{server} has a snapshot up to entry {index} whose data differs from the \
-                         snapshot on {}.",
-                        at.node
-                    ),
-                    format!("Both should contain the state after entry {index}."),
-                )
-                .shown_by(at, "the first record of the snapshot"),
-            }),
-            Some(&(first_term, _, at)) if first_term != term => {
-                let message = format!(
-                    "{server} has a snapshot up to entry {index} with term {term}, but the one on \
-                     {} has term {first_term}.",
-                    at.node
-                );
-                wrong_term_failure(message, first_term, at, format!("has term {first_term}"))
-            }
-            Some(_) => None,
-            None => {
-                let is_newly_taken = matches!(record.event, Event::SnapshotTaken { .. });
-                // A service can reach the same state at two indexes, so a new snapshot may repeat
-                // earlier data.
-                if let Some(origin) = origin.filter(|_| !is_newly_taken) {
-                    return Some(wrong_index_failure(server, index, origin));
-                }
+        let failure = Failure::new(
+            format!(
+                "{server} has a snapshot up to entry {index} with term {term}, but {contrast}."
+            ),
+            format!(
+                "{server} should have used term {expected}, the term of entry {index}, for the \
+                 snapshot."
+            ),
+        );
+        Some(failure.shown_by(at, note))
+    }
 
-                let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
-                let expected = commit.entry_term;
-                let message = format!(
-                    "{server} has a snapshot up to entry {index} with term {term}, but entry \
-                     {index} was committed with term {expected}."
-                );
-                wrong_term_failure(
-                    message,
-                    expected,
-                    commit.at,
-                    format!("entry {index} of term {expected}"),
-                )
-            }
-        }
+    /// Checks a commit against a snapshot that was recorded before it.
+    fn check_commit(&self, index: Index, entry_term: Term, commit: Stamp) -> Option<Failure> {
+        let &(term, at) = self.terms.get(&index).filter(|(term, _)| *term != entry_term)?;
+        let failure = Failure::new(
+            format!(
+                "{} committed entry {index} with term {entry_term}, but {} has a snapshot up to \
+                 entry {index} with term {term}.",
+                commit.node, at.node
+            ),
+            format!(
+                "{} should have used term {entry_term}, the term of entry {index}, for the \
+                 snapshot.",
+                at.node
+            ),
+        );
+        let failure = failure.shown_by(at, format!("a snapshot with term {term}"));
+        Some(failure.shown_by(commit, "committed"))
     }
 }
 
 /// Reports a snapshot whose data does not correspond to its index.
 fn wrong_index_failure(
-    server: Node,
+    server: Server,
     index: Index,
     (snapshot_index, at): (Index, Stamp),
 ) -> Failure {
@@ -340,48 +354,46 @@ fn wrong_index_failure(
     failure.shown_by(at, format!("the state after entry {snapshot_index}"))
 }
 
-impl Rule for IdenticalSnapshots {
+impl Rule for UnchangedSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if cx.judged(record).is_none() {
-            return;
-        }
+        let Some(server) = cx.judged(record) else { return };
+        let at = record.at;
 
-        let (index, term, digest) = match record.event {
-            Event::SnapshotTaken { index, term, digest }
-            | Event::SnapshotWrite { index, term, digest }
-            | Event::SnapshotInstalled { index, term, digest } => (index, term, digest),
+        let (index, term, digest, is_original) = match record.event {
+            Event::SnapshotTaken { index, term, digest } => {
+                self.taken.entry(digest).or_insert((index, at));
+                (index, term, digest, true)
+            }
+            Event::SnapshotWrite { index, term, digest } => (index, term, digest, false),
+            Event::SnapshotInstalled { index, term, digest } => {
+                (index, term, digest, self.preloaded.get_mut(server).take() == Some(index))
+            }
+            Event::Restored { snap_index, .. } if at.inc == 1 => {
+                *self.preloaded.get_mut(server) = Some(snap_index);
+                return;
+            }
             Event::CoordCommit { index, entry_term, .. } => {
-                let Some(&(term, _, at)) = self.snapshots.get(&index) else { return };
-                if term == entry_term {
-                    return;
+                if let Some(failure) = self.check_commit(index, entry_term, at) {
+                    tally.fail(failure);
                 }
-
-                let failure = Failure::new(
-                    format!(
-                        "{} committed entry {index} with term {entry_term}, but {} has a snapshot \
-                         up to entry {index} with term {term}.",
-                        record.at.node, at.node
-                    ),
-                    format!(
-                        "{} should have used term {entry_term}, the term of entry {index}, for the \
-                         snapshot.",
-                        at.node
-                    ),
-                );
-                let failure = failure.shown_by(at, format!("a snapshot with term {term}"));
-                return tally.fail(failure.shown_by(record.at, "committed"));
+                return;
             }
             _ => return,
         };
 
-        if let Some(failure) = self.check_snapshot(cx, index, term, digest, record) {
-            let note = format!("a snapshot with index {index} and term {term}");
-            return tally.fail(failure.shown_by(record.at, note));
+        let note = || format!("a snapshot with index {index} and term {term}");
+        if !is_original && let Some(failure) = self.check_copy(server, index, digest) {
+            let claim = format_args!("the creation of {server}'s snapshot");
+            return tally.fail_unless_missing(cx.missing(), claim, failure.shown_by(at, note()));
+        }
+        if let Some(failure) = self.check_term(cx, server, index, term) {
+            return tally.fail(failure.shown_by(at, note()));
         }
 
-        self.snapshots.entry(index).or_insert((term, digest, record.at));
-        if matches!(record.event, Event::SnapshotTaken { .. }) {
-            self.snapshots_by_digest.entry(digest).or_insert((index, record.at));
+        self.terms.entry(index).or_insert((term, at));
+        let originals = self.originals.entry(index).or_default();
+        if originals.iter().all(|(original, _)| *original != digest) {
+            originals.push((digest, at));
         }
         tally.met();
     }
