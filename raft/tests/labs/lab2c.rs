@@ -420,7 +420,6 @@ const CRASH_POINTS: Scenario = Scenario {
 
 /// Repeats the same short run, each time crashing a different server or using a later crash point.
 fn crash_points(_: u64) -> Run {
-    let mut last_crash = None;
     let mut point = 1;
     loop {
         let mut reached = false;
@@ -430,13 +429,10 @@ fn crash_points(_: u64) -> Run {
             if !matches!(run.ending, Ending::Completed) {
                 return run;
             }
-            if was_reached || last_crash.is_none() {
-                last_crash = Some(run);
-            }
         }
-        // All runs passed. Return one in which a server restarted.
-        if let Some(run) = last_crash.take_if(|_| !reached) {
-            return run;
+        if !reached {
+            // All runs passed. Return one that crashed in the middle.
+            return run_with_crash(Server(1), point.div_ceil(2)).0;
         }
         point += 1;
     }
@@ -449,7 +445,8 @@ fn run_with_crash(victim: Server, point: u64) -> (Run, bool) {
     let was_reached = reached.clone();
     let run = simulate(1, durable_setup(CRASH_POINTS.name, 3), async move |cluster: Cluster| {
         let servers = cluster.all();
-        cluster.sim.crash_at_point(victim.into(), point);
+        // A server may already have written to its disk when it started.
+        cluster.sim.crash_at_point(victim.into(), cluster.sim.crash_points(victim.into()) + point);
         for n in 1..=4u8 {
             cluster.agree_via(&[b'a' + n], &servers, &cluster.others(&[victim])).await?;
         }
