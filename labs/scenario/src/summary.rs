@@ -52,7 +52,9 @@ impl FailedTest {
 
     /// Returns the rows of the report that say what happened and what should have happened.
     fn explanation(&self) -> String {
-        let lines = self.report.lines().skip_while(|line| !line.starts_with("  happened"));
+        // After the title, the first row says what the test tried.
+        let lines = self.report.lines().skip(2);
+        let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
         let rows = lines.take_while(|line| !line.is_empty() && !line.starts_with("  replay"));
         let mut text: String = rows.map(|row| format!("{row}\n")).collect();
         if text.is_empty() {

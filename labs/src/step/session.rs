@@ -15,7 +15,7 @@ use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Record, Stamp};
 
 /// The keywords that start cluster setup lines. All other lines are steps.
-const SETUP_KEYWORDS: [&str; 12] = [
+const SETUP_KEYWORDS: [&str; 13] = [
     "servers",
     "real",
     "voters",
@@ -23,6 +23,7 @@ const SETUP_KEYWORDS: [&str; 12] = [
     "disk",
     "replicate",
     "durable",
+    "autosync",
     "skip_redundant",
     "invariants",
     "committed",

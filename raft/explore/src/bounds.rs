@@ -171,6 +171,13 @@ pub enum BoundsError {
 }
 
 impl Bounds {
+    /// Returns these bounds with at most this many states.
+    pub(crate) fn with_max_states(&self, states: u64) -> Bounds {
+        let mut bounds = self.clone();
+        bounds.limits.insert("states", states.min(self.get("states")));
+        bounds
+    }
+
     /// Parses bounds: the name of a preset, a list of bounds (`servers=2 timeouts=3`), or a preset
     /// followed by bounds that override it.
     ///

@@ -34,10 +34,13 @@ use raft::core::UnsafeMode;
 pub type ExplorationResult =
     Result<(Vec<String>, Option<(String, String, String)>), Option<String>>;
 
+/// The number of states that fit into a test's memory. Beyond it, the report would blame a leak.
+const MAX_STATES: u64 = 8_000_000;
+
 /// Explores within the bounds. If no violation is found, returns `samples` histories in addition to
 /// the last one.
 pub fn explore(bounds: &Bounds, samples: u32) -> ExplorationResult {
-    match search::search(bounds, false, samples, &mut |_| {}).1 {
+    match search::search(&bounds.with_max_states(MAX_STATES), false, samples, &mut |_| {}).1 {
         search::SearchResult::NoViolation(paths) => {
             let scripts = paths.iter().map(|path| script_writer::checked_script(bounds, path));
             scripts.collect::<Result<_, _>>().map(|scripts| (scripts, None))

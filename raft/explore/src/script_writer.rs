@@ -136,7 +136,11 @@ impl ScriptWriter {
                 let number = self.message("deliver", states, row, index);
                 self.in_flight.remove(number);
             }
-            Action::Duplicate(index) => drop(self.message("repeat", states, row, index)),
+            Action::Duplicate(index) => {
+                // The copy got the reply, so no caller waits for the one that stays in flight.
+                let number = self.message("repeat", states, row, index);
+                self.in_flight[number].caller = Caller::Gone;
+            }
             Action::Fail(index) => {
                 let number = self.message("fail", states, row, index);
                 self.in_flight[number].caller = Caller::TimedOut;

@@ -54,7 +54,7 @@ pub enum Input {
         server: Server,
     },
     /// The service provides a snapshot of its state as of `index`. The log up to that index is no
-    /// longer needed.
+    /// longer needed. Ignore it if `index` has not been delivered, or is not beyond your snapshot.
     Snapshot {
         /// The last index that the snapshot covers.
         index: Index,

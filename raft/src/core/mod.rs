@@ -22,6 +22,7 @@ mod log;
 mod message;
 mod quorum;
 pub mod reserved;
+mod uncompared;
 mod unsafe_modes;
 
 mod guided;
@@ -36,6 +37,7 @@ pub use message::{
 };
 pub use quorum::Membership;
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
+pub use uncompared::Uncompared;
 pub use unsafe_modes::{UnknownMode, UnsafeMode};
 
 use serde::{Deserialize, Serialize};

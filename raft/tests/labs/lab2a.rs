@@ -9,7 +9,7 @@ use crate::raw::RawPeer;
 use crate::script::script;
 use crate::setup::Setup;
 use labrpc_sim::{Link, Options};
-use raft::core::{Entry, Hard, Log, Saved, Server};
+use raft::core::{Entry, Hard, Log, Role, Saved, Server};
 use scenario::{Run, Scenario, list, unmet};
 use std::collections::BTreeSet;
 
@@ -256,6 +256,11 @@ const SINGLE_SERVER: Scenario = Scenario {
 fn single_server(seed: u64) -> Run {
     simulate(seed, Setup::elections(SINGLE_SERVER.name, 1), async |cluster| {
         let servers = cluster.all();
+        if cluster.state(servers[0]).is_some_and(|state| state.role != Role::Follower) {
+            let expected = "Every server starts as a follower, and campaigns when its timer fires.";
+            let witnesses = cluster.last_records(&servers);
+            return Err(unmet("§5.2", "s1 did not start as a follower.", expected, witnesses));
+        }
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.expect_stable_leader(&servers, elected, 2_000).await
     })

@@ -42,6 +42,7 @@ impl Script {
             disks: SortedMap::default(),
             replicate: false,
             durable: false,
+            autosync: false,
             skip_redundant: false,
             max_entries: 256,
             max_chunk: 512,
@@ -122,6 +123,7 @@ impl Script {
             }
             "replicate" => self.replicate = true,
             "durable" => self.durable = true,
+            "autosync" => self.autosync = true,
             "skip_redundant" => self.skip_redundant = true,
             "invariants" => self.invariants = true,
             "committed" => self.committed = rest.first()?.parse().ok()?,

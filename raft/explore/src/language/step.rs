@@ -49,6 +49,8 @@ pub struct Expected {
     pub armed: Option<Timer>,
     /// The terms of the entries after the snapshot.
     pub log: Option<Vec<Term>>,
+    /// The last index of the log.
+    pub last: Option<Index>,
     pub commit: Option<Index>,
     pub snapshot: Option<Index>,
     /// The answer to the last proposal.
@@ -209,6 +211,8 @@ pub struct Script {
     pub disks: SortedMap<Server, Saved>,
     pub replicate: bool,
     pub durable: bool,
+    /// Whether all writes become durable after each line.
+    pub autosync: bool,
     /// Whether repeated writes need no `sync`, and repeated requests for a vote are lost.
     pub skip_redundant: bool,
     pub max_entries: usize,

@@ -160,6 +160,7 @@ pub fn parse_expected(words: &[&str]) -> Option<Expected> {
             "vote" => expected.vote = Some(server_or_none(value)?),
             "leader" => expected.leader = Some(server_or_none(value)?),
             "log" => expected.log = Some(parse_terms(value)?),
+            "last" => expected.last = Some(value.parse().ok()?),
             "commit" => expected.commit = Some(value.parse().ok()?),
             "snapshot" => expected.snapshot = Some(value.parse().ok()?),
             "answered" => {

@@ -107,7 +107,8 @@ impl Game {
         Err(unmet(
             "§5.3",
             format!(
-                "Without faults, a command takes {ms} ms and {per_command} requests to reach {}.",
+                "Without faults, {COMMANDS} commands took on average {ms} ms and {per_command} \
+                 requests to reach {}.",
                 list(&members)
             ),
             format!(

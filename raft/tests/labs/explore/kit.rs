@@ -87,6 +87,8 @@ fn histories_end_in_the_explored_state() -> anyhow::Result<()> {
         "snapshots crashes=1 timeouts=1",
         "disks crashes=2 servers=2 failures=1",
         "members timeouts=1",
+        // A request times out, and then arrives twice.
+        "servers=2 timeouts=1 failures=1 duplicates=1 log=1 link=2",
         "transfers timeouts=1 proposals=1",
     ] {
         let bounds = Bounds::parse(text)?;

@@ -108,7 +108,7 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
             let message =
                 format!("The core has more states than an exploration can cover: {reason}.");
             let advice = "It should have fewer states. A value that grows with every input, such \
-                          as a call counter, makes every state unique.";
+                          as a call counter, makes every state unique; wrap it in `Uncompared`.";
             failed_exploration(name, &bounds, message, advice)
         }
         Err(None) => failed_exploration(

@@ -199,6 +199,12 @@ fn log_mismatch(
         );
         return mismatch(message, expected);
     }
+    if let Some(last) = expected.last.filter(|last| *last != log.last_index()) {
+        return mismatch(
+            format!("{server}'s log ends at index {}, not at {last}.", log.last_index()),
+            format!("{server} should have the entries up to {last} (§5.3)."),
+        );
+    }
     if let Some((state, expected_commit)) =
         state.zip(expected.commit).filter(|(state, expected)| state.commit_index != *expected)
     {

@@ -20,6 +20,7 @@
 //! disk s2 term=1 log=1                    the log of a scripted server
 //! replicate                               the servers have a log (without this line: lab 2A)
 //! durable                                 writes become durable only by `sync` (without this line: immediately)
+//! autosync                                … or after each line, and whenever an exchange waits for them
 //! skip_redundant                          repeated writes need no `sync`; repeated requests for a vote are lost
 //! max_entries 1                           the maximum number of entries in an AppendEntries message
 //! max_chunk 512                           the maximum number of snapshot bytes in an InstallSnapshot message
@@ -70,6 +71,7 @@
 //! expect s1 role=leader                   … a reason explains a single condition           -- reason (section)
 //! expect s1 armed=election                its last step set that timer                     -- reason
 //! expect s1 log=1,1,2 commit=2 snapshot=0 the terms of its entries after the snapshot, …   -- reason
+//! expect s1 last=4                        the last index of its log or snapshot            -- reason
 //! expect s1 answered=2:1                  it answered the last `propose` with entry 2 of term 1  -- reason
 //! expect s1 answered=s2                   … with the leader s2; `none`: without a leader   -- reason
 //! expect s1->s4 granted [term=5]          its newest reply in flight                       -- reason

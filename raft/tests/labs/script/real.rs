@@ -39,7 +39,7 @@ pub(super) struct RealServer {
     /// simulated disk can only sync all writes at once.
     partially_synced: usize,
     pub(super) timers: BTreeSet<Timer>,
-    /// The timers that the last step set.
+    /// The timers that the last step set, or a sync after it.
     pub(super) armed: BTreeSet<Timer>,
     /// The last leader that the server heard from, and that leader's term.
     pub(super) last_leader: Option<(Server, Term)>,
@@ -163,7 +163,9 @@ impl RealServer {
     /// process.
     pub(super) fn step(&mut self, input: Input, cause: Option<Stamp>, packets: &mut Vec<Packet>) {
         let input: Input = decode(&encode(&input)).expect("inputs can be serialized");
-        self.armed.clear();
+        if !matches!(input, Input::Written(_)) {
+            self.armed.clear();
+        }
         let before = self.core.state();
         // A leader may send a message to a server in the same step in which it removes that server.
         let mut peers = self.core.membership().others(self.me);
@@ -215,13 +217,8 @@ impl RealServer {
                 }
                 Effect::StopTimer(timer) => drop(self.timers.remove(&timer)),
                 Effect::Write(write) => {
-                    // A restart discards the entries that a snapshot covers in any case, so a core
-                    // may compact its disk at any time, and no message needs to wait for that.
-                    let is_redundant =
-                        self.skip_redundant && matches!(write, Write::Compact { .. });
                     let durable = self.storage.write(write.clone());
-                    let number =
-                        if is_redundant { self.release.last_write() } else { self.release.wrote() };
+                    let number = self.release.wrote();
                     self.unsynced.push_back((number, durable, write));
                     if self.config.durability == Durability::Assumed {
                         self.release.synced(number);

@@ -10,7 +10,7 @@ use scenario::{Expectation, ScenarioResult, list};
 
 /// The maximum number of messages that one script line delivers. A longer exchange is considered
 /// endless.
-const MAX_DELIVERIES: usize = 1_000;
+pub(super) const MAX_DELIVERIES: usize = 1_000;
 
 impl World {
     /// Delivers everything currently in flight on a link, but not the messages sent in response.

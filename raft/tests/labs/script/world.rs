@@ -5,6 +5,7 @@ use super::moment::Moment;
 use super::real::RealServer;
 use super::scripted_server::ScriptedServer;
 use super::step::{Script, Selector, Step};
+use super::traffic::MAX_DELIVERIES;
 use super::words::{role_name, timer_word};
 use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
@@ -16,6 +17,9 @@ use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tracecheck::Witness;
+
+/// The number of syncs in a row after which a server must have stopped writing.
+const MAX_SYNCS: usize = 4;
 
 /// Plays one of the kit's scripts under the judge. `file` is the path that students see.
 ///
@@ -101,6 +105,7 @@ pub(super) struct World {
     monitor: Option<PropertyMonitor>,
     /// The step omitted from membership changes.
     pub(super) mode: Option<UnsafeMode>,
+    autosync: bool,
     skip_redundant: bool,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
@@ -152,6 +157,7 @@ impl World {
             next_call: 0,
             monitor,
             mode,
+            autosync: script.autosync,
             skip_redundant: script.skip_redundant,
             disks,
         };
@@ -164,7 +170,21 @@ impl World {
                 world.scripted.insert(server, ScriptedServer::start(host, server, saved));
             }
         }
+        world.sync_automatically().await;
         world
+    }
+
+    /// In a script with `autosync`, makes all writes durable, including those that a sync causes.
+    /// Returns whether there were any.
+    async fn sync_automatically(&mut self) -> bool {
+        let mut has_synced = false;
+        for real in self.real.values_mut().filter(|_| self.autosync) {
+            for _ in 0..MAX_SYNCS {
+                has_synced |= real.unsynced() > 0;
+                real.sync(None, &mut self.packets).await;
+            }
+        }
+        has_synced
     }
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
@@ -207,7 +227,14 @@ impl World {
                 self.send_admin_request(*leader, Input::Transfer { id: 0, to: Some(*to) })?
             }
             Step::Exchange { between, until, reason } => {
-                self.exchange(*between, until.as_ref(), reason)?
+                let mut result = self.exchange(*between, until.as_ref(), reason);
+                for _ in 0..MAX_DELIVERIES {
+                    if until.is_some() && result.is_ok() || !self.sync_automatically().await {
+                        break;
+                    }
+                    result = self.exchange(*between, until.as_ref(), reason);
+                }
+                result?
             }
             Step::Propose(server, command) => {
                 self.require_running(*server)?;
@@ -259,6 +286,7 @@ impl World {
             }
             Step::ExpectNothing { link, reason } => self.expect_nothing(link, reason)?,
         }
+        self.sync_automatically().await;
         self.drop_on_cut_links();
         Ok(())
     }
