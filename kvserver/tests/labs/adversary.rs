@@ -11,6 +11,7 @@ use crate::lone::{SERVER, SingleServerWorld};
 use crate::setup::Setup;
 use adversary::{Adversary, Dice, Target};
 use clients::Clients;
+use kvclient::protocol::Refusal;
 use labrpc::schema::Action;
 use monitors::kv::{Conduct, Limits};
 use scenario::{Run, Scenario, ScenarioResult};
@@ -71,7 +72,7 @@ async fn attack_single_server(
                 .after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000)
                 .await;
             // An overloaded server refuses requests.
-            world.refuse_all();
+            world.refuse_all(Refusal::Busy);
             adversary.sleep_ms(clients.dice.pick(&[0, 0, 100, 1_100])).await;
             world.serve();
         }

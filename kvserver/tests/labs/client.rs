@@ -1,13 +1,17 @@
 //! A client for scenarios. The scenario awaits the client's operations, but the client's code runs
 //! on its own node, so that a panic or an infinite loop is attributed to the client.
 
-use kvclient::protocol::{KvCall, KvEnd, KvOutcome, SERVICE};
+use kvclient::protocol::{KvCall, KvEnd, KvOutcome, KvRpcRequest, Op, Request, Response, SERVICE};
+use kvclient::remote::{Remote, until};
 use kvclient::{KvClient, KvError, Patience};
-use labrpc::schema::Node;
+use labrpc::schema::{Event, KvKind, Node, Stamp};
 use labrpc::{End, Host};
 use labrpc_sim::Sim;
 use raft::core::Server;
+use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
+use tracecheck::Witness;
 
 /// A client and its host.
 pub struct Client {
@@ -61,6 +65,84 @@ impl Client {
 
     pub fn stop(self) {
         self.sim.on_sync(self.node(), || self.client.stop());
+    }
+}
+
+/// A client without a clerk: the scenario sends each request itself.
+pub(crate) struct RawClient {
+    sim: Sim,
+    host: Rc<dyn Host>,
+    client_id: u32,
+    last_op_id: Cell<u64>,
+}
+
+impl RawClient {
+    pub(crate) fn start(sim: &Sim, host: Rc<dyn Host>) -> Self {
+        let node = host.recorder().node();
+        let Node::Client(client_id) = node else { panic!("{node} is not a client") };
+        host.recorder().record(Event::KvslibStart { client_id }, None, None);
+        RawClient { sim: sim.clone(), host, client_id, last_op_id: Cell::new(0) }
+    }
+
+    pub(crate) fn node(&self) -> Node {
+        Node::Client(self.client_id)
+    }
+
+    /// Returns the client's last record, as evidence for a report.
+    pub(crate) fn witness(&self, note: &str) -> Vec<Witness> {
+        Vec::from_iter(self.host.recorder().last().map(|at| Witness { at, note: note.to_owned() }))
+    }
+
+    pub(crate) async fn sleep_ms(&self, ms: u64) {
+        self.sim.sleep(Duration::from_millis(ms)).await;
+    }
+
+    /// Starts an operation and records its invocation.
+    pub(crate) fn invoke(&self, call: KvCall) -> Request {
+        self.last_op_id.set(self.last_op_id.get() + 1);
+        let op = Op { client_id: self.client_id, op_id: self.last_op_id.get() };
+        self.host.recorder().record(Event::Invoke { op, call: Box::new(call.clone()) }, None, None);
+        Request { op, call }
+    }
+
+    /// Sends a request once to one server and waits up to `within_ms` for the response.
+    pub(crate) async fn send(
+        &self,
+        request: &Request,
+        to: Server,
+        within_ms: u64,
+    ) -> Option<Response> {
+        let end = connect(&self.sim, &self.host, to);
+        let deadline = self.host.now() + Duration::from_millis(within_ms);
+        Remote::new(self.host.clone(), to, end).request(request, deadline).await
+    }
+
+    /// Sends a request that the network holds back until it is [delivered](Self::deliver).
+    pub(crate) fn send_delayed(&self, request: &Request, to: Server) -> Stamp {
+        let event = Event::KvSend { kind: KvKind::Request, to: to.into(), op: request.op };
+        self.host.recorder().record(event, None, None)
+    }
+
+    /// Delivers a copy of a delayed request, and gives the server `within_ms` to handle it.
+    pub(crate) async fn deliver(&self, request: &Request, to: Server, sent: Stamp, within_ms: u64) {
+        let end = connect(&self.sim, &self.host, to);
+        let call = end.call_stamped(Some(sent), KvRpcRequest::Request { request: request.clone() });
+        until(&*self.host, self.host.now() + Duration::from_millis(within_ms), call).await;
+    }
+
+    /// Completes an operation and records its outcome.
+    pub(crate) fn complete(&self, request: &Request, response: &Option<Response>) {
+        let outcome = match response {
+            Some(Response::Done(outcome)) => outcome.clone(),
+            Some(Response::Refused { taken: false, .. }) => KvOutcome::Failed {},
+            _ => KvOutcome::Unknown {},
+        };
+        self.host.recorder().record(Event::Return { op: request.op, outcome }, None, None);
+    }
+
+    pub(crate) fn stop(self) {
+        let client_id = self.client_id;
+        self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
     }
 }
 

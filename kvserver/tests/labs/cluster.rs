@@ -1,11 +1,10 @@
 //! A simulated cluster of replicated servers, and its clients.
 
-use crate::client::{Client, connect};
+use crate::client::{Client, RawClient, connect};
+use crate::repeats::Store;
 use crate::setup::Setup;
 use kvclient::Patience;
-use kvclient::protocol::{
-    KvCall, KvOutcome, KvRpcRequest, KvRpcResponse, Op, Request, Response, SERVICE, Status,
-};
+use kvclient::protocol::{KvCall, KvRpcRequest, KvRpcResponse, Request, Response, SERVICE, Status};
 use kvclient::remote::Remote;
 use kvserver::{KvServer, PeerEnds, handlers};
 use labrpc::schema::{Event, Node, Stamp};
@@ -282,10 +281,7 @@ impl Cluster {
     /// Starts a client that sends each request only once.
     pub(crate) fn raw_client(&self) -> RawClient {
         self.clients.set(self.clients.get() + 1);
-        let client_id = self.clients.get();
-        let host = self.sim.start(Node::Client(client_id));
-        host.recorder().record(Event::KvslibStart { client_id }, None, None);
-        RawClient { cluster: self.clone(), host, client_id, last_op_id: Cell::new(0) }
+        RawClient::start(&self.sim, self.sim.start(Node::Client(self.clients.get())))
     }
 
     /// Sends an operation once from a new client, which waits up to `within_ms` and records the
@@ -309,47 +305,16 @@ impl Cluster {
     }
 }
 
-/// A client without a clerk: the scenario sends each request itself.
-pub(crate) struct RawClient {
-    cluster: Cluster,
-    host: Rc<dyn Host>,
-    client_id: u32,
-    last_op_id: Cell<u64>,
-}
-
-impl RawClient {
-    /// Starts an operation and records its invocation.
-    pub(crate) fn invoke(&self, call: KvCall) -> Request {
-        self.last_op_id.set(self.last_op_id.get() + 1);
-        let op = Op { client_id: self.client_id, op_id: self.last_op_id.get() };
-        self.host.recorder().record(Event::Invoke { op, call: Box::new(call.clone()) }, None, None);
-        Request { op, call }
+impl Store for Cluster {
+    fn new_raw_client(&self) -> RawClient {
+        self.raw_client()
     }
 
-    /// Sends a request once to one server and waits up to `within_ms` for the response.
-    pub(crate) async fn send(
-        &self,
-        request: &Request,
-        to: Server,
-        within_ms: u64,
-    ) -> Option<Response> {
-        let end = connect(&self.cluster.sim, &self.host, to);
-        let deadline = self.host.now() + Duration::from_millis(within_ms);
-        Remote::new(self.host.clone(), to, end).request(request, deadline).await
+    fn all_servers(&self) -> Vec<Server> {
+        self.all()
     }
 
-    /// Completes an operation and records its outcome.
-    pub(crate) fn complete(&self, request: &Request, response: &Option<Response>) {
-        let outcome = match response {
-            Some(Response::Done(outcome)) => outcome.clone(),
-            Some(Response::Refused { taken: false, .. }) => KvOutcome::Failed {},
-            _ => KvOutcome::Unknown {},
-        };
-        self.host.recorder().record(Event::Return { op: request.op, outcome }, None, None);
-    }
-
-    pub(crate) fn stop(self) {
-        let client_id = self.client_id;
-        self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
+    fn servers_for(&self, _: &str) -> Vec<Server> {
+        self.all().into_iter().filter(|server| self.sim.is_up((*server).into())).collect()
     }
 }

@@ -1,6 +1,8 @@
 //! Lab 1: remote calls and tracing. One server and many clients, on a network that loses, delays
 //! and duplicates messages.
 
+mod every_operation;
+mod outages;
 mod retries;
 
 use crate::adversary;
@@ -34,6 +36,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         retries::RETRY_AFTER_OTHER_WRITE,
         retries::SERVER_REFUSES,
         adversary::ADVERSARY,
+        every_operation::EVERY_OPERATION,
+        outages::LONG_OUTAGES,
     ]
 }
 

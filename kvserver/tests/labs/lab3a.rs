@@ -1,6 +1,8 @@
 //! Lab 3A: the replicated service.
 
 mod clients;
+mod failover;
+mod outages;
 mod small_clusters;
 mod timeouts;
 mod waiting;
@@ -58,6 +60,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         small_clusters::TWO_SERVERS,
         small_clusters::SLOW_NETWORK,
         ADVERSARY,
+        failover::EVERY_OPERATION,
+        failover::UNCONFIRMED_READS,
+        failover::UNCOMMITTED_WRITES,
+        outages::LONG_OUTAGES,
     ]
 }
 
@@ -116,7 +122,7 @@ const FIVE_CLIENTS: Scenario = Scenario {
     name: "lab3a_02_five_clients",
     part: "lab3a",
     points: 2,
-    sentence: "Five clients run on a reliable network, each using a different server.",
+    sentence: "Five clients run on a reliable network, spread over all servers.",
     source: "the course's design",
     rules: &["K4", "K5", "K6", "K7"],
     seeded: true,

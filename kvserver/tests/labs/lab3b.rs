@@ -1,8 +1,11 @@
 //! Lab 3B: snapshots of the service.
 
+mod every_operation;
+
 use crate::adversary::replicated;
 use crate::check::{check_value, ok};
-use crate::cluster::{Cluster, RawClient};
+use crate::client::RawClient;
+use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -33,6 +36,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         READ_AFTER_COMPACTION,
         MANY_SESSIONS,
         ADVERSARY,
+        every_operation::EVERY_OPERATION,
     ]
 }
 
@@ -259,7 +263,7 @@ const LAGGING_SERVER: Scenario = Scenario {
     part: "lab3b",
     points: 5,
     sentence: "A server that missed entries that have since been compacted receives the snapshot, \
-               and serves requests from it.",
+               and can then be part of a quorum.",
     source: "§7",
     rules: &["K5", "L10"],
     seeded: true,
@@ -422,7 +426,7 @@ const LARGE_SNAPSHOT: Scenario = Scenario {
     part: "lab3b",
     points: 4,
     sentence: "While clients are writing, a server that was cut off receives a 20,000-byte \
-               snapshot in forty messages.",
+               snapshot in chunks of 512 bytes, and catches up within 1.5 s.",
     source: "§7",
     rules: &["K5", "L10"],
     seeded: true,

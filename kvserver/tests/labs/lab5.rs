@@ -26,6 +26,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         MISSING_SEGMENT,
         BIT_FLIP,
         BATCHES_AFTER_GAP,
+        LONG_DAMAGE,
     ]
 }
 
@@ -257,7 +258,8 @@ fn bit_flip(seed: u64) -> Run {
                     let mut image = intact_image.clone();
                     let bytes = segment_mut(&mut image, batch.segment);
                     bytes[batch.begin + offset] ^= 1 << rng.draw(0..=7);
-                    disk.recover(&image).await.check_damage_reported(&image, batch)?;
+                    let event = format!("A bit in batch {} flipped", batch.number);
+                    disk.recover(&image).await.check_damage_reported(&image, batch, &event)?;
                 }
             }
             flip_bits_past_end(&disk, &log, &mut rng).await?;
@@ -329,6 +331,36 @@ fn batches_after_gap(seed: u64) -> Run {
             write(&mut log, 1 + round % 4);
             let second_image = log.power_cut(log.changes(), |_| true);
             disk.recover(&second_image).await.check_no_stale_batches(&first, &second_image)?;
+        }
+        Ok(())
+    })
+}
+
+const LONG_DAMAGE: Scenario = Scenario {
+    name: "lab5_08_long_damage",
+    part: "lab5",
+    points: 0,
+    sentence: "Any range of consecutive batches has been erased, even across several segments. \
+               Recovery reports the first of them if a later batch shows that it was durable.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: false,
+    run: long_damage,
+};
+
+fn long_damage(seed: u64) -> Run {
+    run_disk_scenario(LONG_DAMAGE.name, seed, async move |disk| {
+        let mut log = new_log(seed, true);
+        write_batches(&mut log, &mut disk.sim.stream("log"), 24);
+        let intact_image = log.power_cut(log.changes(), |_| true);
+        for (position, first) in intact_image.written.iter().enumerate() {
+            let mut image = intact_image.clone();
+            for last in &intact_image.written[position..] {
+                segment_mut(&mut image, last.segment)[last.begin..][..last.bytes.len()].fill(0);
+                let event =
+                    format!("The log was erased from batch {} to {}", first.number, last.number);
+                disk.recover(&image).await.check_damage_reported(&image, first, &event)?;
+            }
         }
         Ok(())
     })

@@ -5,14 +5,18 @@
 //! code sent.
 
 mod adversary;
+mod changes;
 mod clients;
 mod controllers;
 mod crash_points;
+mod every_operation;
 mod gate;
 mod lab6a;
 mod lab6b;
 mod lab6c;
+mod outages;
 mod script;
+mod steps;
 mod world;
 
 use crate::check::DESIGN;

@@ -14,6 +14,8 @@ mod lab3b;
 mod lab5;
 mod lab6;
 mod lone;
+mod repeats;
+mod rows;
 pub mod setup;
 mod workload;
 

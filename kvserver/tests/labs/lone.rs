@@ -1,6 +1,7 @@
 //! The simulated single server of lab 1, and its clients.
 
-use crate::client::Client;
+use crate::client::{Client, RawClient};
+use crate::repeats::Store;
 use kvclient::Patience;
 use kvclient::protocol::{KvOutcome, KvRpc, Refusal, Request, Response, SERVICE, Status};
 use kvclient::remote::{Handlers, Recorded};
@@ -66,21 +67,25 @@ impl SingleServerWorld {
         self.set_handlers(RefusingServer {
             host: self.host.clone(),
             first_arrival: first_arrival.clone(),
+            why: Refusal::Busy,
         });
         first_arrival
     }
 
     /// Makes the server refuse every request immediately from now on.
-    pub(crate) fn refuse_all(&self) {
+    pub(crate) fn refuse_all(&self, why: Refusal) {
         let first_arrival = Rc::new(Cell::new(self.host.recorder().last()));
-        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival });
+        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival, why });
     }
 
     /// Starts the next client.
     pub(crate) fn client(&self, patience: Patience) -> Client {
+        Client::start(&self.sim, self.next_host(), [SERVER], patience)
+    }
+
+    fn next_host(&self) -> Rc<dyn Host> {
         self.client_count.set(self.client_count.get() + 1);
-        let host = self.sim.start(Node::Client(self.client_count.get()));
-        Client::start(&self.sim, host, [SERVER], patience)
+        self.sim.start(Node::Client(self.client_count.get()))
     }
 
     /// Changes the links between the server and all existing clients, in both directions.
@@ -103,11 +108,26 @@ impl SingleServerWorld {
     }
 }
 
+impl Store for SingleServerWorld {
+    fn new_raw_client(&self) -> RawClient {
+        RawClient::start(&self.sim, self.next_host())
+    }
+
+    fn all_servers(&self) -> Vec<Server> {
+        vec![SERVER]
+    }
+
+    fn servers_for(&self, _: &str) -> Vec<Server> {
+        vec![SERVER]
+    }
+}
+
 /// A fake server that never executes a request.
 #[derive(Clone)]
 struct RefusingServer {
     host: Rc<dyn Host>,
     first_arrival: Rc<Cell<Option<Stamp>>>,
+    why: Refusal,
 }
 
 impl Handlers for RefusingServer {
@@ -125,7 +145,7 @@ impl Handlers for RefusingServer {
         } else {
             Event::PutResult { op, outcome }
         });
-        Response::Refused { why: Refusal::Busy, taken: false }
+        Response::Refused { why: self.why, taken: false }
     }
 
     async fn forward(&self, _: Server, _: Request) -> Response {

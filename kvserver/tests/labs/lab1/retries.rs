@@ -5,7 +5,7 @@ use crate::harness::simulate_single_server;
 use crate::lone::SERVER;
 use crate::setup::Setup;
 use futures::future::join;
-use kvclient::protocol::{KvCall, SERVICE};
+use kvclient::protocol::{KvCall, Refusal, SERVICE};
 use kvclient::{KvError, Patience};
 use scenario::{Run, Scenario};
 use std::time::Duration;
@@ -82,7 +82,7 @@ fn refused(seed: u64) -> Run {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = world.client(patience);
         ok("get a", client.get("a").await)?;
-        world.refuse_all();
+        world.refuse_all(Refusal::Busy);
         let node = client.host.recorder().node();
         let mut last_result = String::new();
         for _ in 0..PUTS {

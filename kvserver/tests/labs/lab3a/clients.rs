@@ -133,7 +133,7 @@ pub(super) const UNAVAILABLE_SERVER_SKIPPED: Scenario = Scenario {
     name: "lab3a_24_unavailable_server_skipped",
     part: "lab3a",
     points: 2,
-    sentence: "A client skips a server that it knows is cut off, and sticks with one that \
+    sentence: "A client skips a server that it knows is cut off, as long as another one \
                responds.",
     source: "the course's design",
     rules: &["K4"],
@@ -171,7 +171,7 @@ fn unavailable_server_skipped(seed: u64) -> Run {
                          {silent_server}. Its get took {elapsed_ms} ms."
                     ),
                     "Three other servers respond immediately. The client should switch to one of \
-                     them and stick with it.",
+                     them.",
                     cluster.witnesses(&[isolated_server]),
                 ));
             }

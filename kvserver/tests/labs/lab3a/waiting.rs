@@ -45,13 +45,15 @@ fn unavailable(seed: u64) -> Run {
         ok("put a 2", result)?;
         ok("put b 1", second_result)?;
         second_client.stop();
-        if !cluster.counts.unavailable.borrow().contains(&isolated_server) || elapsed_ms > 4_500 {
+        let is_recorded = cluster.counts.unavailable.borrow().contains(&isolated_server);
+        if !is_recorded || elapsed_ms > 4_500 {
+            let omission =
+                if is_recorded { "" } else { ", and no client recorded it as unavailable" };
             return Err(unmet(
                 "the course's design, ServerFail",
                 format!(
-                    "{isolated_server} was cut off from the other servers. Its client's put \
-                     succeeded after {elapsed_ms} ms, but the client did not record \
-                     {isolated_server} as unavailable."
+                    "{isolated_server} was cut off from the other servers; its clients' puts took \
+                     {elapsed_ms} ms{omission}."
                 ),
                 format!(
                     "{isolated_server} should report within 4 s that there is no quorum; the \
@@ -149,7 +151,10 @@ fn minority(seed: u64) -> Run {
         cluster.sim.heal_all(&servers);
         let expected = "The server has been reconnected, so it should follow the others' \
                         coordinator and forward requests to it.";
-        expect_success(&cluster, minority[0], put("c", "healed"), 3_000, expected).await?;
+        let [first, second] = minority
+            .map(|server| expect_success(&cluster, server, put("c", "healed"), 3_000, expected));
+        let (first, second) = join(first, second).await;
+        first.and(second)?;
         client.stop();
         Ok(())
     })

@@ -228,14 +228,14 @@ impl RecoveryResult {
         Ok(())
     }
 
-    /// Checks the recovery of a log in which one bit in this batch has flipped.
+    /// Checks the recovery of a log in which this is the first damaged batch.
     pub(super) fn check_damage_reported(
         &self,
         image: &CrashImage,
         batch: &WrittenBatch,
+        event: &str,
     ) -> ScenarioResult {
         let WrittenBatch { number, segment, begin: start, .. } = batch;
-        let event = format!("A bit in batch {number} flipped");
         let proves_durable = |batch: &&WrittenBatch| {
             intact_batch(image, batch).is_some_and(|batch| batch.durable >= *number)
         };
@@ -256,9 +256,9 @@ impl RecoveryResult {
             for batch in image.written.iter_mut().filter(|batch| batch.number >= *number) {
                 batch.synced = false;
             }
-            return self.check_crash_recovery(&image, &event);
+            return self.check_crash_recovery(&image, event);
         };
-        self.check_accepted_batches(image, &event)?;
+        self.check_accepted_batches(image, event)?;
         match &self.result {
             Err(damage) if (damage.segment, damage.at) == (*segment, *start) => Ok(()),
             Err(damage) => Err(rejected_log_failure(

@@ -2,12 +2,14 @@
 
 use super::DESIGN;
 use super::world::World;
-use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response, SERVICE};
-use kvclient::remote::{Remote, until};
-use kvclient::shards::{GroupId, Layout, Network, SHARDS, Shard, ShardClient};
+use crate::client::RawClient;
+use crate::repeats::Store;
+use kvclient::protocol::{KvCall, KvOutcome, Response, Server};
+use kvclient::remote::until;
+use kvclient::shards::{GroupId, Layout, Network, SHARDS, Shard, ShardClient, shard_of};
 use kvclient::{KvError, Patience};
 use labrpc::Host;
-use labrpc::schema::{Event, Node};
+use labrpc::schema::Node;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -55,20 +57,31 @@ impl World {
         Client { world: self.clone(), host: network.host, timeout, client }
     }
 
-    pub(super) fn raw_client(&self) -> RawClient {
-        let network = self.new_client(None);
-        let client_id = client_id(&network);
-        network.host.recorder().record(Event::KvslibStart { client_id }, None, None);
-        RawClient { world: self.clone(), network, last_op: Op { client_id, op_id: 0 } }
+    pub(super) fn raw_client(&self) -> GroupClient {
+        GroupClient { world: self.clone(), client: self.new_raw_client() }
     }
 
     /// Makes the servers' responses to a client get lost, or arrive again.
     pub(super) fn lose_responses(&self, client: Node, should_drop: bool) {
-        for server in self.groups().into_iter().flat_map(|group| self.servers(group)) {
+        for server in self.all_servers() {
             self.sim.link(server.into(), client, |link| {
                 link.lose_replies = if should_drop { 1_000 } else { 0 }
             });
         }
+    }
+}
+
+impl Store for World {
+    fn new_raw_client(&self) -> RawClient {
+        RawClient::start(&self.sim, self.new_client(None).host)
+    }
+
+    fn all_servers(&self) -> Vec<Server> {
+        self.groups().into_iter().flat_map(|group| self.servers(group)).collect()
+    }
+
+    fn servers_for(&self, key: &str) -> Vec<Server> {
+        self.servers(self.layout().current.owners[shard_of(key)])
     }
 }
 
@@ -136,13 +149,12 @@ impl Client {
 }
 
 /// A client without a router: the scenario chooses the group.
-pub(super) struct RawClient {
+pub(super) struct GroupClient {
     world: World,
-    network: Network,
-    last_op: Op,
+    client: RawClient,
 }
 
-impl RawClient {
+impl GroupClient {
     /// Sends an operation once to a group's leader. The outcome is `Failed` if the group does not
     /// serve the key.
     pub(super) async fn send(
@@ -151,22 +163,25 @@ impl RawClient {
         call: KvCall,
     ) -> Result<KvOutcome, Expectation> {
         let leader = self.world.await_leader(group).await?;
-        let host = self.network.host.clone();
-        self.last_op.op_id += 1;
-        let request = Request { op: self.last_op, call };
-        let call = Box::new(request.call.clone());
-        host.recorder().record(Event::Invoke { op: self.last_op, call }, None, None);
-        let remote = Remote::new(host.clone(), leader, self.network.connect(leader, SERVICE));
-        let outcome = match remote.request(&request, host.now() + GRACE).await {
+        let request = self.client.invoke(call);
+        let outcome = match self.client.send(&request, leader, GRACE.as_millis() as u64).await {
             Some(Response::Done(outcome)) => outcome,
             _ => KvOutcome::Unknown {},
         };
-        host.recorder().record(
-            Event::Return { op: self.last_op, outcome: outcome.clone() },
-            None,
-            None,
-        );
+        self.client.complete(&request, &Some(Response::Done(outcome.clone())));
         Ok(outcome)
+    }
+
+    /// Checks that a shard's owner does not refuse an operation on it.
+    pub(super) async fn check_served(&mut self, call: KvCall) -> ScenarioResult {
+        let shard = shard_of(call.key());
+        let owner = self.world.layout().current.owners[shard];
+        if self.send(owner, call).await? != (KvOutcome::Failed {}) {
+            return Ok(());
+        }
+        let (operation, witnesses) = self.world.observer.borrow().operation(self.client.node());
+        let message = format!("{owner} refused {operation}, although it owns shard {shard}.");
+        Err(unmet(DESIGN, message, "It should have executed the operation.", witnesses))
     }
 
     /// Checks that every group except the shard's owner refuses gets and writes for each shard.
@@ -177,7 +192,7 @@ impl RawClient {
                 for call in [get(shard), append(shard, "stray ")] {
                     let outcome = self.send(group, call).await?;
                     if outcome.is_ok() {
-                        let node = self.network.host.recorder().node();
+                        let node = self.client.node();
                         let (operation, witnesses) = self.world.observer.borrow().operation(node);
                         return Err(unmet(
                             DESIGN,
@@ -197,11 +212,7 @@ impl RawClient {
     }
 
     pub(super) fn stop(self) {
-        self.network.host.recorder().record(
-            Event::KvslibStop { client_id: self.last_op.client_id },
-            None,
-            None,
-        );
+        self.client.stop();
     }
 }
 

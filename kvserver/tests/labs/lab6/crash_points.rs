@@ -15,12 +15,12 @@ use super::gate::{Lane, Quota};
 use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::DESIGN;
 use crate::check::design_violation;
+use crate::rows::has_passed;
 use kvclient::shards::{Change, SHARDS};
 use scenario::{Ending, Run, Scenario, ScenarioResult};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
-use tracecheck::Overall;
 
 /// Enough for nine steps per shard.
 const MAX_POINTS: usize = 1_100;
@@ -58,10 +58,7 @@ fn explore(seed: u64) -> Run {
                 queue.push_back(next);
             }
         }
-        if !matches!(run.ending, Ending::Completed)
-            || run.verdicts.overall() != Overall::Pass
-            || queue.is_empty()
-        {
+        if !has_passed(&run) || queue.is_empty() {
             return run;
         }
         if seen.len() > MAX_POINTS {

@@ -24,6 +24,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         CLIENT_TIMES_OUT,
         LOSSY,
         ADVERSARY,
+        super::outages::LONG_OUTAGES,
     ]
 }
 
@@ -215,12 +216,12 @@ const OWN_SHARDS: Scenario = Scenario {
 fn own_shards(seed: u64) -> Run {
     simulate(seed, Setup::new(OWN_SHARDS.name, 3, &[G1, G2, G3]), async |world| {
         let mut client = world.raw_client();
-        for (shard, owner) in world.layout().current.owners.into_iter().enumerate() {
-            client.send(owner, append(shard, "a ")).await?;
+        for shard in 0..SHARDS {
+            client.check_served(append(shard, "a ")).await?;
         }
         client.check_refusals().await?;
-        for (shard, owner) in world.layout().current.owners.into_iter().enumerate() {
-            client.send(owner, get(shard)).await?;
+        for shard in 0..SHARDS {
+            client.check_served(get(shard)).await?;
         }
         client.stop();
         Ok(())
@@ -323,7 +324,7 @@ fn group_is_gone(seed: u64) -> Run {
 
 /// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6
 /// and 7 have arrived.
-fn setup_mid_change(name: &'static str) -> Setup {
+pub(super) fn setup_mid_change(name: &'static str) -> Setup {
     let old = config(1, &[G1]);
     let new = config(2, &[G1, G2]);
     let mut initial_config = old.clone();

@@ -30,6 +30,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ONE_CLIENT_LOSSY,
         TEN_CLIENTS_LOSSY,
         ADVERSARY,
+        super::every_operation::EVERY_OPERATION,
+        super::steps::LONG_OUTAGES,
+        super::changes::NOTHING_TO_MOVE,
     ]
 }
 
@@ -46,17 +49,17 @@ const ADVERSARY: Scenario = Scenario {
 };
 
 impl World {
-    async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
+    pub(super) async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
         self.run_controller(Task::Alone(Change::Join(groups.to_vec()))).await
     }
 
-    async fn leave(&self, groups: &[GroupId]) -> ScenarioResult {
+    pub(super) async fn leave(&self, groups: &[GroupId]) -> ScenarioResult {
         self.run_controller(Task::Alone(Change::Leave(groups.to_vec()))).await
     }
 
     /// Crashes a group and starts a change that needs it. Returns when the change has had time to
     /// get stuck.
-    async fn start_with_group_down(
+    pub(super) async fn start_with_group_down(
         &self,
         down_group: GroupId,
         change: Change,

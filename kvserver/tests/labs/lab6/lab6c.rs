@@ -23,6 +23,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         WITH_CLIENTS,
         EVERYTHING,
         ADVERSARY,
+        super::steps::EVERY_COMMAND,
+        super::changes::LOST_RACES,
     ]
 }
 

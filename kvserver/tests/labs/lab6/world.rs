@@ -27,6 +27,8 @@ const STORE: Server = Server(1);
 const RAFT: &str = "raft";
 /// How long a group may keep a shard after the change that moved it away, in virtual milliseconds.
 const DELETION_MS: u64 = 5_000;
+/// The duration of a long outage in virtual seconds: time for 1,100 attempts at a command.
+pub(super) const OUTAGE_S: u64 = 900;
 
 /// The initial state of a scenario.
 #[derive(Clone, Debug)]
@@ -44,6 +46,7 @@ pub(super) struct Setup {
     pub(super) snapshots: bool,
     /// The rules that do not apply.
     pub(super) exemptions: &'static [&'static str],
+    pub(super) options: Options,
 }
 
 /// Returns a configuration in which each group owns a range of shards.
@@ -67,6 +70,7 @@ impl Setup {
             link: Link::reliable(),
             snapshots,
             exemptions: &[],
+            options: Options::default(),
         }
     }
 
@@ -74,6 +78,19 @@ impl Setup {
     pub(super) fn lossy(self, is_lossy: bool) -> Setup {
         Setup {
             link: if is_lossy { Link::unreliable().duplicating(50) } else { self.link },
+            ..self
+        }
+    }
+
+    /// Makes long outages cheap: single servers send no heartbeats, and a call to a server that is
+    /// down times out instead of failing at once.
+    pub(super) fn for_long_outages(self) -> Setup {
+        let limit = Duration::from_secs(4 * OUTAGE_S);
+        let never = limit.as_nanos() as u64;
+        Setup {
+            servers_per_group: 1,
+            link: Link { failure_ns: never..=never, ..self.link },
+            options: Options { limit, ..self.options },
             ..self
         }
     }
@@ -102,7 +119,7 @@ impl Setup {
         Setting {
             header,
             link: Link::reliable(),
-            options: Options::default(),
+            options: self.options.clone(),
             without: self.exemptions,
         }
     }
@@ -306,6 +323,13 @@ impl World {
             self.sleep_ms(5).await;
         }
         condition()
+    }
+
+    /// Waits for [`OUTAGE_S`], or until the code that should outlast the outage has returned.
+    pub(super) async fn sit_out_outage(&self, has_returned: impl Fn() -> bool) {
+        for _ in (0..OUTAGE_S).take_while(|_| !has_returned()) {
+            self.sleep_ms(1_000).await;
+        }
     }
 
     /// Repairs the network, and gives the groups time to delete their old shards. Rule G3 then

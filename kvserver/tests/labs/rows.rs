@@ -1,0 +1,39 @@
+//! Scenarios that are tables: each row gets a run of its own, which keeps the trace of a failure
+//! short.
+
+use scenario::{Ending, Run};
+use tracecheck::Overall;
+
+/// Returns the first run that fails, or else the last one. Each run comes with the name of its row,
+/// as the start of a sentence: "With four servers".
+pub(crate) fn first_failure(rows: impl IntoIterator<Item = (String, Run)>) -> Run {
+    let mut last = None;
+    for (name, run) in rows {
+        if !has_passed(&run) {
+            return name_row(&name, run);
+        }
+        last = Some(run);
+    }
+    last.expect("a table has at least one row")
+}
+
+pub(crate) fn has_passed(run: &Run) -> bool {
+    matches!(run.ending, Ending::Completed) && run.verdicts.overall() == Overall::Pass
+}
+
+fn name_row(name: &str, mut run: Run) -> Run {
+    // Some rules are decided only when the run has ended.
+    if let (Ending::Completed, Some(violation)) = (&run.ending, run.verdicts.failed().next()) {
+        run.ending = Ending::Violation(violation.clone());
+    }
+    let sentence = match &mut run.ending {
+        Ending::Violation(violation) => &mut violation.sentence,
+        Ending::Expectation(expectation) => &mut expectation.sentence,
+        _ => return run,
+    };
+    if let Some(initial) = sentence.get_mut(..1) {
+        initial.make_ascii_lowercase();
+    }
+    sentence.insert_str(0, &format!("{name}, "));
+    run
+}
