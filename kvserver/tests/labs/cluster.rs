@@ -132,8 +132,7 @@ impl Cluster {
         }
     }
 
-    // ----
-    // Coordinators --------------------------------------------------------------------------------
+    // ---- Coordinators ---------------------------------------------------------------------------
 
     /// Returns the coordinator among these servers; if there are several, the one with the highest
     /// term.
@@ -197,8 +196,7 @@ impl Cluster {
         servers.iter().filter_map(witness_of).collect()
     }
 
-    // ---- The
-    // controller ------------------------------------------------------------------------------
+    // ---- The controller -------------------------------------------------------------------------
 
     /// Acts as the run's controller: polls the servers until all of them have joined and know of a
     /// coordinator, then records that the system is ready.
@@ -261,8 +259,7 @@ impl Cluster {
             .await
     }
 
-    // ----
-    // Clients -------------------------------------------------------------------------------------
+    // ---- Clients --------------------------------------------------------------------------------
 
     /// Starts the next client. `first` is the first server in its list.
     pub fn client(&self, first: Server) -> Client {

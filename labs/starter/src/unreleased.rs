@@ -20,6 +20,13 @@ const LATER_PARTS_NOTE: &str = "
 # A newer starter adds these parts. Until then, their functions are stubs, and their scenarios are missing.
 ";
 
+/// Replaces the script player of lab 6.
+const NO_SCRIPTS: &str = "
+pub(crate) fn play(_: &str) -> anyhow::Result<scenario::Run> {
+    anyhow::bail!(\"cannot play this script: lab 6 has not been released yet\")
+}
+";
+
 /// Removes the tests of these parts, and records in the list of students' files that the parts come
 /// later.
 pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Result<()> {
@@ -27,10 +34,12 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
         return Ok(());
     }
     for Part { lab, .. } in parts {
+        // The parts of lab 6 share a module, whose helpers need the first part.
+        let (lab, tools) = if lab == "lab6a" { ("lab6", NO_SCRIPTS) } else { (lab.as_str(), "") };
         files.retain(|path, _| !path.contains(&format!("/tests/labs/{lab}/")));
         for (path, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".rs")) {
-            if path.ends_with(&format!("/tests/labs/{lab}.rs")) {
-                *bytes = module_without_scenarios(lab).into_bytes();
+            if path.contains("/tests/labs/") && path.ends_with(&format!("/{lab}.rs")) {
+                *bytes = (module_without_scenarios(lab) + tools).into_bytes();
                 continue;
             }
             let text = String::from_utf8_lossy(bytes);

@@ -477,3 +477,14 @@ fn commands_without_a_package_cover_only_the_labs() {
     let members = r#"["kvclient", "kvserver", "raft", "raft/wal", "labs/projects/*"]"#;
     assert!(manifest.contains(&format!("\ndefault-members = {members}\n")), "{manifest}");
 }
+
+#[test]
+fn later_parts_have_no_scenarios() {
+    for (through, next) in [("lab3b", "lab6a"), ("lab6a", "lab6b")] {
+        let handout = Handout { through: Some(through), ..Handout::default() };
+        let files = generate(course_root(), &handout).expect("a starter");
+        let first = format!("\"{next}_01");
+        let mut tests = files.keys().filter(|path| path.contains("/tests/labs/"));
+        assert_eq!(tests.find(|path| text(&files, path).contains(&first)), None);
+    }
+}

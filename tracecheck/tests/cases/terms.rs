@@ -158,7 +158,7 @@ fn stale_message_cases() -> Cases {
                 (state.role, state.leader_id) = (Role::Leader, Some(s(1)));
             }).end(),
             "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed \
-             its role from follower to leader and reset its quorum timer and heartbeat timer.",
+             its role from follower to leader and reset its quorum timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("resets a timer because of an old pre-vote",
             receive_message(Kind::PreVoteRequest, 4, &[Timer::Election], unchanged).end(),
