@@ -14,6 +14,7 @@
 mod effects;
 mod entries;
 mod messages;
+mod requests;
 
 use crate::core::{
     Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer,
@@ -23,6 +24,7 @@ use effects::{append_entry, change_event, delivery_event, snapshot_taken, write_
 use entries::{configuration, configurations, ids, member_lists};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
+use requests::OpenRequests;
 use std::collections::BTreeSet;
 
 pub use effects::synced;
@@ -44,6 +46,7 @@ pub struct Observer {
     failed_servers: BTreeSet<Server>,
     /// The configuration that was last recorded in the trace; `None` before the first step.
     members: Option<Membership>,
+    requests: OpenRequests,
 }
 
 /// One step of a core, as observed from outside.
@@ -91,6 +94,7 @@ impl Observer {
             responsive_servers: BTreeSet::new(),
             failed_servers: BTreeSet::new(),
             members: None,
+            requests: OpenRequests::default(),
         }
     }
 
@@ -202,6 +206,7 @@ impl Observer {
         for event in step.effects.iter().filter_map(delivery_event) {
             record(event);
         }
+        self.requests.observe(&step, last, recorder);
         for effect in step.effects {
             if let Effect::Send { to, req: Req::Append(args), .. } = effect {
                 record(append_entry(*to, args));
@@ -297,21 +302,17 @@ impl Observer {
                     record(self.reply_event(step, *from, req, rep));
                 }
             }
-            Effect::ReadAt { id, result: Ok(index) } => {
-                record(Event::ReadPoint { id: *id, index: *index })
-            }
-            Effect::ReadAt { result: Err(_), .. } => {}
             // `Send` is recorded when a message is sent, `Recv` lists the timers, and answers are
             // visible in the log.
             Effect::Send { .. }
             | Effect::SetTimer(..)
             | Effect::StopTimer(_)
             | Effect::Answer { .. } => {}
-            // The recorded configurations show the outcome of a change, and an election shows that
-            // a transfer succeeded.
-            Effect::Settled { .. } => {}
             // Recorded last, after the commits.
-            Effect::Apply { .. } | Effect::Restore(_) => {}
+            Effect::Apply { .. }
+            | Effect::Restore(_)
+            | Effect::ReadAt { .. }
+            | Effect::Settled { .. } => {}
         }
     }
 

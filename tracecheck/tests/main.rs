@@ -5,6 +5,7 @@ mod cli;
 mod columns;
 mod command;
 mod judging;
+mod leniencies;
 mod linear;
 mod merge;
 mod order;

@@ -84,9 +84,9 @@ fn online_and_offline_verdicts_agree() {
 
 /// Pairs of rules that a single case may violate together. A server whose disk loses its term or
 /// vote also violates the term and vote rules, and a server whose entry changed has also replaced
-/// that entry.
-const OVERLAPPING_RULES: [(&str, &str); 4] =
-    [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11")];
+/// that entry. A leader that changes the configuration as it wins has committed nothing yet.
+const OVERLAPPING_RULES: [(&str, &str); 5] =
+    [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11"), ("E4", "M2")];
 
 /// A failing trace violates only its own rule.
 #[test]

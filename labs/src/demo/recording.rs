@@ -36,7 +36,7 @@ pub struct BrokenRule {
 }
 
 impl Recording {
-    /// Reads a trace of this story and checks it against every rule except `ignored_rule`.
+    /// Reads a trace of this story and checks it against every rule not in `ignored_rule`.
     ///
     /// # Errors
     ///
@@ -56,7 +56,8 @@ impl Recording {
         let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
         let end = records.pop_if(|record| is_end(record));
         let mut lines = group_by_line(records, story)?;
-        let mut judge = ignored_rule.into_iter().fold(Judge::new(&header), Judge::without);
+        let ignored_ids = ignored_rule.unwrap_or_default().split_whitespace();
+        let mut judge = ignored_ids.fold(Judge::new(&header), Judge::without);
         let mut broken_rule = None;
         'all: for (line_index, line) in lines.iter_mut().enumerate() {
             for index in 0..line.len() {

@@ -26,8 +26,8 @@ pub struct Story {
     pub bug: String,
     /// The source of the faulty implementation.
     pub bug_source: BugSource,
-    /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is
-    /// not checked.
+    /// The rules that the faulty implementation breaks earlier, but that this demo is not about,
+    /// separated by spaces. They are not checked.
     pub ignored_rule: Option<String>,
     /// The consequences of the bug.
     pub consequences: String,

@@ -110,9 +110,9 @@ impl Setup {
     fn disabled_rules(&self) -> &'static [&'static str] {
         match self.mode {
             None => &[],
-            Some(UnsafeMode::NoJoint) => &["M1"],
-            Some(UnsafeMode::NoNoopBarrier) => &["M2"],
-            Some(UnsafeMode::EarlyVote) => &["E4"],
+            Some(UnsafeMode::NoJoint) => &["M1", "M4", "M5"],
+            Some(UnsafeMode::NoNoopBarrier) => &["M2", "M4", "M5"],
+            Some(UnsafeMode::EarlyVote) => &["E4", "E11"],
         }
     }
 }

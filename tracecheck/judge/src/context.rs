@@ -34,7 +34,7 @@ use raftlab_types::sorted::SortedMap;
 use replica::Moment;
 use shards::Shards;
 use tracecheck_schema::{
-    Durability, Event, GroupId, Header, Kind, Node, Record, Server, Stamp, State, Term,
+    Durability, Event, GroupId, Header, Index, Kind, Node, Record, Server, Stamp, State, Term,
 };
 
 /// A VoteRequest record.
@@ -49,6 +49,8 @@ pub(crate) struct VoteRequest {
 pub(crate) struct Vote {
     pub(crate) voter: Server,
     pub(crate) at: Stamp,
+    /// The first Send of a reply with this vote.
+    pub(crate) sent: Option<Stamp>,
 }
 
 /// The RunEnd record.
@@ -207,7 +209,13 @@ impl Context {
             Event::VoteConfirm { candidate_server_id, term, .. } => {
                 let votes = self.votes.get_or_default((term, candidate_server_id));
                 if votes.iter().all(|vote| vote.voter != server) {
-                    votes.push(Vote { voter: server, at: record.at });
+                    votes.push(Vote { voter: server, at: record.at, sent: None });
+                }
+            }
+            Event::Send { kind: Kind::VoteReply, term, votes_for: Some(candidate), .. } => {
+                let mut votes = self.votes.get_mut(&(term, candidate)).into_iter().flatten();
+                if let Some(vote) = votes.find(|vote| vote.voter == server) {
+                    vote.sent.get_or_insert(record.at);
                 }
             }
             _ => {}
@@ -239,7 +247,7 @@ impl Context {
         let replica = self.replicas.get_mut(server);
         if begins_step || self.now.opens {
             replica.begin_step();
-            self.members.begin_step(server);
+            self.members.begin_step(server, now.position);
         }
 
         if self.now.opens {
@@ -317,7 +325,7 @@ impl Context {
         // log can change it.
         if is_write || self.now.opens {
             let log = &self.replicas.get_mut(server).written.log;
-            self.members.update_from_log(server, log);
+            self.members.update_from_log(server, log, now.position);
         }
     }
 
@@ -357,6 +365,16 @@ impl Context {
     /// Iterates over the servers that have recorded anything.
     pub(crate) fn servers_seen(&self) -> impl Iterator<Item = Server> {
         self.replicas.servers()
+    }
+
+    /// Returns the servers that had stored an entry of this term, at this index or a later one,
+    /// before the record `at`.
+    pub(crate) fn holders(&self, term: Term, index: Index, at: Stamp) -> ServerSet {
+        let has_copy = |server: &Server| {
+            let copy = self.replica(*server).and_then(|replica| replica.first_copy(term, index));
+            copy.is_some_and(|copy| copy.since.position <= self.order.seen(at, (*server).into()))
+        };
+        self.servers_seen().filter(has_copy).collect()
     }
 
     /// Returns the AppendEntries that a server is handling in this step, and its sender.

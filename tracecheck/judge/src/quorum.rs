@@ -8,13 +8,19 @@ use tracecheck_schema::Server;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ServerSet([u64; 4]);
 
-impl ServerSet {
-    pub(crate) fn from_slice(servers: &[Server]) -> ServerSet {
+impl FromIterator<Server> for ServerSet {
+    fn from_iter<I: IntoIterator<Item = Server>>(servers: I) -> ServerSet {
         let mut set = ServerSet::default();
         for server in servers {
-            set.insert(*server);
+            set.insert(server);
         }
         set
+    }
+}
+
+impl ServerSet {
+    pub(crate) fn from_slice(servers: &[Server]) -> ServerSet {
+        servers.iter().copied().collect()
     }
 
     pub(crate) fn insert(&mut self, Server(number): Server) {

@@ -14,6 +14,7 @@
 //! or on the service.
 
 mod body;
+mod change;
 mod digest;
 mod event;
 mod holding;

@@ -46,7 +46,8 @@ pub struct Record {
     pub event: Event,
     /// The server's state after the step that produced this event. Present on every Raft event.
     pub state: Option<State>,
-    /// For received messages: the sender's last record before the message was sent.
+    /// For received messages: the sender's last record before the message was sent. For the answer
+    /// to a read or a membership change: the server's own last record before the request arrived.
     pub cause: Option<Stamp>,
     /// The vector clock, if the recorder writes one. For each node, it counts the records (across
     /// all incarnations) that happened before this record, including this record itself. Sorted by

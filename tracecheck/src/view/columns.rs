@@ -133,7 +133,10 @@ pub(super) fn causes(records: &[Record]) -> Vec<Option<usize>> {
     let mut indexes: FxHashMap<Stamp, usize> = FxHashMap::default();
     let cause = |(index, record): (usize, &Record)| {
         indexes.insert(record.at, index);
-        record.cause.and_then(|cause| indexes.get(&cause)).copied().filter(|cause| *cause < index)
+        // The cause of a server's answer only marks the time of the request.
+        let is_marker = |cause: &Stamp| record.state.is_some() && cause.node == record.at.node;
+        let cause = record.cause.filter(|cause| !is_marker(cause));
+        cause.and_then(|cause| indexes.get(&cause)).copied().filter(|cause| *cause < index)
     };
     records.iter().enumerate().map(cause).collect()
 }

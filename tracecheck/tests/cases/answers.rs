@@ -149,6 +149,7 @@ fn forwarded_by_s2() -> Script {
 /// s2 confirms a get, and s1 begins to change the voters before it responds.
 fn confirmed_before_change(voters: &[u8]) -> Script {
     let mut script = get_received();
+    script.start(4).replicate(1, 4, 1, (0, 0), &[(1, 1, 0), (2, 1, 12)]);
     script.confirm_leadership(2).read_point(1, 2).configure(1, (3, 1, 0), voters, &[1, 2, 3], &[]);
     script.heartbeat(1, 3, 1).respond_to_get(1, "a")
 }

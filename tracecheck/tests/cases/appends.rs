@@ -104,6 +104,10 @@ fn confirmation_cases() -> Cases {
         .pass("new entries, the same entries again, and no entries", acknowledged_again(), 3)
         .pass("reordered messages", reordered(), 2)
         .pass("an entry covered by the snapshot", covered_by_snapshot(), 1)
+        .vacuous("entries that are written after the acknowledgement, but before it is sent",
+            Script::started(3).with_real_disks().election(1, 2, 1).write(1, &OLD_ENTRIES)
+                .append(1, 2, 1, (0, 0), &OLD_ENTRIES).log(2, 3, 1).appended(1, 2, 1)
+                .agree(2, 1, 1, 3).write(2, &OLD_ENTRIES).sync(2).reply(2, 1, 1, 3).end())
         .vacuous("a heartbeat without entries",
             Script::with_leader().append(1, 2, 1, (0, 0), &[]).appended(1, 2, 1).agree(2, 1, 1, 0).end())
         .vacuous("a leader simulated by the test", with_scripted_server())

@@ -1,8 +1,8 @@
 //! Test cases for L3 and L4.
 
 use super::Cases;
-use crate::script::{Entry, Script};
-use tracecheck::schema::{Action, Event, Kind, Role};
+use crate::script::{Entry, INITIAL_STATE, Script};
+use tracecheck::schema::{Action, Event, Kind, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
     vec![leader_commits(), follower_commits()]
@@ -71,6 +71,13 @@ fn leader_commits() -> Cases {
             &["s2#9 copy 1: entry 1 of term 1", "s1#15 committed"])
         .pass("two of three servers",
             Script::committed(&[FIRST, (2, 1, 12), (3, 1, 13)]).replicate(1, 3, 1, (0, 0), &[FIRST]).end(), 3)
+        .pass("an acknowledgement that was overtaken",
+            with_first_entry().copy(1, 2, 1, (0, 0), &[FIRST]).reply(2, 1, 1, 0).recv(1, 2)
+                .commit(1, 1, &[FIRST]).end(), 1)
+        .pass("a quorum without the leader's own copy",
+            Script::started(3).with_real_disks().election(1, 2, 1).write(1, &[FIRST])
+                .each([2, 3], |script, to| script.replicate(1, to, 1, (0, 0), &[FIRST]))
+                .commit(1, 1, &[FIRST]).end(), 1)
         .pass("the leader's own copy is on disk", commit_with_real_disks(true), 1)
         .pass("entries of earlier terms with one of the current term",
             figure_8().replicate(1, 3, 4, (2, 2), &[(3, 4, 43)]).replicate(1, 2, 4, (2, 2), &[(3, 4, 43)])
@@ -123,6 +130,17 @@ fn follower_commits() -> Cases {
         Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).log(2, 1, 1).appended(1, 2, 1)
             .write(2, &[FIRST]).learn_commit(2, 1, &[FIRST]).end()
     };
+    // s2 has the committed entries from term 1, but the leader of term 2 has not verified them.
+    let unverified = |kind| {
+        let mut script = Script::committed(&ENTRIES);
+        script.election(1, 3, 2).send(1, kind, 2, 2).set(2, |state| state.commit_index = 1);
+        script.appended(1, 2, 2).learn_commit(2, 2, &[FIRST]).end()
+    };
+    let beyond_log = || Script::committed(&ENTRIES).append(1, 3, 1, (0, 0), &[])
+        .set(3, |state| state.commit_index = 2).appended(1, 3, 1).agree(3, 1, 1, 0).end();
+    let with_own_term = || Script::committed(&ENTRIES).restart(2, State { term: 1, ..INITIAL_STATE })
+        .restored(2, (1, None), (0, 0), &ENTRIES).log(2, 2, 1).heartbeat(1, 2, 1)
+        .learn_commit(2, 1, &ENTRIES).clone();
     Cases::of("L4")
         .fail("never committed",
             Script::with_leader().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).learn_commit(2, 1, &[FIRST])
@@ -145,6 +163,21 @@ fn follower_commits() -> Cases {
             "s2 treated entry 1 as committed, but the highest leaderCommit that it had received \
              from s1 was 0.",
             &["s1#1 entries up to 1, leaderCommit 0", "s2#5 treats entry 1 as committed"])
+        .fail("the right entry, but not verified", unverified(Kind::AppendRequest),
+            "s2 treated entry 1 as committed, but had not verified its log against s1's up to that \
+             entry.",
+            &["s2#10 treats entry 1 as committed"])
+        .fail("beyond the end of the log", beyond_log(),
+            "s3 advanced its commit index to 2, but its last log index was 0.",
+            &["s3#3 commit index 2"])
+        .pass("verified by a snapshot", unverified(Kind::InstallRequest), 1)
+        .pass("not verified, but the log ends in the leader's term", with_own_term().end(), 2)
+        .pass("only a later commit is recorded",
+            Script::with_leader().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES)
+                .commit(1, 1, &ENTRIES[1..]).heartbeat(1, 2, 1).learn_commit(2, 1, &[FIRST]).end(), 1)
+        .vacuous("committed before the trace began",
+            Script::of(3).set(1, |state| state.commit_index = 1).start_with(1, 1, &[FIRST])
+                .start_with(2, 1, &[FIRST]).heartbeat(1, 2, 1).learn_commit(2, 1, &[FIRST]).end())
         .pass("up to the leaderCommit of a simulated leader", received_commit(2, &[(1, 1, 11)]), 1)
         .pass("after the leader", with_commit().end(), 2)
         // A later leader, which has not committed anything yet, sends s3 a commit index from an

@@ -66,6 +66,10 @@ fn up_to_date_cases() -> Cases {
         .pass("a shorter log that ends with a newer term", granted((1, 3), (9, 2)).end(), 1)
         .pass("the same vote again, regardless of the logs",
             granted((3, 2), (3, 2)).log(2, 4, 4).grant(1, 2, 4).end(), 1)
+        .pass("a vote while the leader is alive",
+            Script::with_leader().heartbeat(1, 2, 1).campaign(3, 2).grant(3, 2, 2).end(), 2)
+        .vacuous("a pre-vote for a shorter log",
+            Script::of(3).start(1).start_with(2, 1, &[(1, 1, 11)]).pre_vote(1, 2, 2).end())
         .pass("a candidate that reports different logs", inconsistent_candidate(), 2)
         .unknown("the request has no state", granted((3, 2), (3, 2)).strip_state(Action::VoteRequest).end(),
             "s1#5 (VoteRequest) has no state")

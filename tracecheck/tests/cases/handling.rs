@@ -156,6 +156,15 @@ fn repeated() -> Script {
     script.arrives(op(1, 2), &read, 2).answers(op(1, 2), &read, 2, value("a")).closed()
 }
 
+/// A real server performs an operation for a program that has no session and writes no trace.
+fn own_operation() -> Script {
+    let [_, own_clients] = tracecheck::schema::client_ids(1);
+    let client_id = own_clients.into_iter().next().expect("a server has client IDs");
+    let mut script = Script::clerk();
+    script.received(1, op(client_id, 1), &call()).last().t_ns = u64::MAX;
+    script.closed()
+}
+
 #[rustfmt::skip]
 fn valid_cases() -> Cases {
     let call = call();
@@ -163,6 +172,7 @@ fn valid_cases() -> Cases {
         .pass("lost requests",
             arrived().request(OP, 2).received(2, OP, &call).forward(2, 1, OP, &call).closed(), 4)
         .pass("repeated requests, forwarded twice and answered three times", repeated(), 20)
+        .pass("a real server is the client", own_operation(), 1)
         .vacuous("only an arrival", arrived().closed())
         .unknown("the message is missing", invoked().skip(s(1), 1).received(1, OP, &call).closed(),
             "may include an event on s1 for c1/1")

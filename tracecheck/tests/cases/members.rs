@@ -59,7 +59,7 @@ impl IndexAndTerm for Entry {
 fn rewritten() -> Script {
     let mut script = joint().configure(1, THIRD, &[1], &[], &[]).commit(1, 1, &[THIRD]).clone();
     let log = [FIRST, SECOND, THIRD, (4, 1, 0)];
-    script.log(1, 4, 1);
+    script.replicate_configuration(1, 2, SECOND.index_and_term(), &[THIRD]).log(1, 4, 1);
     for (index, voters, outgoing) in
         [(2, vec![1], vec![1, 2, 3]), (3, vec![1], vec![]), (4, vec![1, 2], vec![])]
     {

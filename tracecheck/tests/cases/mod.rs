@@ -4,6 +4,8 @@
 
 mod answers;
 mod appends;
+mod campaigns;
+mod changes;
 mod clients;
 mod commits;
 mod durability;
@@ -15,6 +17,7 @@ mod integrity;
 mod linearizability;
 mod logs;
 mod members;
+mod reads;
 mod restarts;
 mod servers;
 mod shards;
@@ -105,6 +108,7 @@ pub(crate) fn all() -> Vec<Case> {
         votes::cases(),
         wins::cases(),
         grants::cases(),
+        campaigns::cases(),
         durability::cases(),
         appends::cases(),
         commits::cases(),
@@ -112,11 +116,13 @@ pub(crate) fn all() -> Vec<Case> {
         restarts::cases(),
         snapshots::cases(),
         members::cases(),
+        changes::cases(),
         shards::cases(),
         system::cases(),
         clients::cases(),
         handling::cases(),
         answers::cases(),
+        reads::cases(),
         execution::cases(),
         linearizability::cases(),
         identity::cases(),

@@ -45,8 +45,7 @@ fn term_cases() -> Cases {
         .pass("a term that never reached the disk",
             with_real_disks().term(1, 1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
         .pass("a candidacy after pre-votes",
-            started().send(2, Kind::PreVoteReply, 1, 1).vote(1, 1, 1).set(1, |state| state.role = Role::Candidate)
-                .recv(1, 2).proposal(1, 1).end(), 5)
+            started().pre_vote(1, 2, 1).campaign_after(1, 2, 1).end(), 5)
         .unknown("a gap", started().skip(s(2), 1).heartbeat(1, 2, 0).end(),
             "the trace is incomplete (1 record of s2 before s2#3)")
         .unknown("no end", started(), "3 obligations were met up to that point")
@@ -178,6 +177,19 @@ fn stale_message_cases() -> Cases {
             "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and \
              changed its last log index from 3 to 2.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
+        .fail("a leader commits without a write", as_leader(|state| state.commit_index = 3),
+            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and moved \
+             its commit index from 0 to 3.",
+            &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
+        .fail("accepts an old heartbeat",
+            receive_message(Kind::AppendRequest, 4, &[], unchanged).agree(1, 2, 4, 0).end(),
+            "s1 accepted an AppendEntries RPC with stale term 4 from s2 while it was in term 5.",
+            &["s1#4 accepts a request of term 4"])
+        .fail("grants an old vote request",
+            Script::started(3).term(1, 5).timeout(1).campaign(2, 4).recv_vote(2, 1, 4)
+                .confirm(1, 2, 4).end(),
+            "s1 accepted a RequestVote RPC with stale term 4 from s2 while it was in term 5.",
+            &["s1#4 accepts a request of term 4"])
         .pass("a leader appends its own entry in the same step", as_leader(|state| state.last_index = 4), 1)
         .pass("changes nothing", receive_message(Kind::AppendReply, 2, &[], unchanged).end(), 1)
         .pass("a commit after the leader's own write", with_own_write(), 1)

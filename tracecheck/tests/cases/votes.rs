@@ -59,6 +59,9 @@ fn one_vote() -> Cases {
             with_two_candidates().grant(1, 2, 4).set(2, |state| state.voted_for = None).timeout(2).end(),
             "s2 forgot that it had voted for s1 in term 4.",
             &["s2#3 its vote", "s2#5 the same term without the vote"])
+        .fail("a vote that is not remembered",
+            with_two_candidates().recv_vote(1, 2, 4).confirm(2, 1, 4).end(),
+            "s2 voted for s1 in term 4, but did not set votedFor.", &["s2#3 the vote"])
         .pass("the same candidate again, also after a restart",
             with_real_disks().grant(1, 2, 4).grant(1, 2, 4).restart(2, restored).grant(1, 2, 4).end(), 3)
         .pass("a vote that was neither sent nor stored",

@@ -49,6 +49,19 @@ fn quorum_cases() -> Cases {
             Script::started(3).campaign(1, 1).grant(1, 2, 1).campaign(1, 2).recv(1, 2).wins(1, 2).end(),
             "s1 declared itself the winner of term 2 with 1 of 3 votes (its own), but needed 2.",
             &["s1#9 vote 1 for itself", "s1#12 declares itself the winner"])
+        .fail("a vote that was lost in a crash before it was sent",
+            Script::started(3).with_real_disks().campaign(1, 1).recv_vote(1, 2, 1).vote(2, 1, 1)
+                .confirm(2, 1, 1).restart(2, INITIAL_STATE).send(2, Kind::PreVoteRequest, 1, 1)
+                .recv(1, 2).wins(1, 1).end(),
+            "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
+            &["s1#4 vote 1 for itself", "s2#3 a vote that s1 had not received yet",
+              "s1#9 declares itself the winner"])
+        .pass("a vote whose reply was overtaken",
+            Script::started(3).campaign(1, 1).grant(1, 2, 1).send(2, Kind::PreVoteRequest, 1, 2)
+                .recv(1, 2).wins(1, 1).end(), 1)
+        .pass("the only voter's vote is not on disk yet",
+            Script::started(1).with_real_disks().vote(1, 1, 1).timeout(1).proposal(1, 1)
+                .confirm(1, 1, 1).wins(1, 1).end(), 1)
         .pass("three of five",
             Script::started(5).campaign(1, 1).grant(1, 2, 1).grant(1, 3, 1).recv(1, 2).recv(1, 3).wins(1, 1).end(), 1)
         .pass("one of one", Script::started(1).campaign(1, 1).wins(1, 1).end(), 1)
@@ -99,6 +112,9 @@ fn one_leader() -> Cases {
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
             "s1 sent s2 an AppendEntries RPC in term 3, even though it was not the leader.",
             &["s1#12 sent by a non-leader"])
+        .pass("a leader sends in the step in which it steps down",
+            after_election().set(1, |state| state.role = Role::Follower)
+                .append_record(1, 2, 3, (0, 0), &[]).end(), 1)
         .pass("two terms", after_election().election(3, 2, 4).end(), 2)
         .unknown("no end", after_election().election(3, 2, 4).clone(), "2 obligations were met up to that point")
 }

@@ -3,7 +3,9 @@
 //! An entry is written as (index, term, operation). Writes and commits update the server's state.
 
 use super::{Script, s};
-use tracecheck::schema::{EntryId, Event, Index, Kind, Role, Server, State, Term, Timer};
+use tracecheck::schema::{
+    Action, EntryId, Event, Index, Kind, Record, Role, Server, State, Term, Timer,
+};
 
 pub(crate) type Entry = (Index, Term, u64);
 
@@ -70,6 +72,23 @@ impl Script {
         );
         self.write(number, &[entry]);
         self.record(number, Event::ConfigChange { voters, voters_outgoing, learners })
+    }
+
+    /// Like `replicate`, for a leader's configuration entry, which the follower adopts.
+    pub(crate) fn replicate_configuration(
+        &mut self,
+        leader: u8,
+        follower: u8,
+        prev: (Index, Term),
+        entries: &[Entry],
+    ) -> &mut Script {
+        let is_change = |record: &&Record| {
+            record.server() == Some(s(leader)) && record.event.action() == Action::ConfigChange
+        };
+        let change = self.records.iter().rfind(is_change).expect("it has one").event.clone();
+        let term = self.state(leader).term;
+        self.copy(leader, follower, term, prev, entries).record(follower, change);
+        self.recv(leader, follower)
     }
 
     /// Passes the term and the vote to storage.

@@ -93,6 +93,28 @@ impl Script {
         self
     }
 
+    /// Turns the server's records from `actions` into one step: all carry its final state.
+    pub(crate) fn step(
+        &mut self,
+        number: u8,
+        actions: impl for<'a> FnOnce(&'a mut Script) -> &'a mut Script,
+    ) -> &mut Script {
+        let first = self.records.len();
+        let state = actions(self).state(number);
+        for record in &mut self.records[first..] {
+            if record.server() == Some(s(number)) && record.state.is_some() {
+                record.state = Some(state);
+            }
+        }
+        self
+    }
+
+    /// Keeps only s1 to `count` as the initial voters.
+    pub(crate) fn with_voters(mut self, count: usize) -> Script {
+        self.header.voters.truncate(count);
+        self
+    }
+
     /// Changes the state that the server's subsequent records carry.
     pub(crate) fn set(&mut self, number: u8, change: impl FnOnce(&mut State)) -> &mut Script {
         change(self.states.entry(number).or_insert(INITIAL_STATE));
@@ -336,6 +358,37 @@ impl Script {
             .confirm(number, number, term)
             .request_votes(number, term);
         self.sync_if_real(number)
+    }
+
+    /// A pre-vote is requested and granted. The reply has not arrived yet.
+    pub(crate) fn pre_vote(&mut self, candidate: u8, voter: u8, term: Term) -> &mut Script {
+        let (server_id, candidate_server_id) = (s(voter), s(candidate));
+        self.send(candidate, Kind::PreVoteRequest, voter, term).recv(voter, candidate);
+        self.record(voter, Event::PreVoteConfirm { server_id, candidate_server_id, term });
+        self.send(voter, Kind::PreVoteReply, candidate, term)
+    }
+
+    /// The last message from `from` arrives, and makes the server a candidate.
+    pub(crate) fn campaign_after(&mut self, number: u8, from: u8, term: Term) -> &mut Script {
+        self.vote(number, term, number).set(number, |state| state.role = Role::Candidate);
+        self.recv(number, from).proposal(number, term)
+    }
+
+    /// Adds the answer to a request that arrived after the record `arrival`.
+    pub(crate) fn answers_request(
+        &mut self,
+        number: u8,
+        event: Event,
+        arrival: u64,
+    ) -> &mut Script {
+        let at = self.record(number, event).last().at;
+        self.last().cause = Some(Stamp { seq: arrival, ..at });
+        self
+    }
+
+    /// Returns the sequence number of the server's last record.
+    pub(crate) fn seq(&self, number: u8) -> u64 {
+        self.next.get(&s(number).into()).map_or(0, |(_, next)| next - 1)
     }
 
     /// A vote request arrives, and the voter adopts its term.

@@ -59,11 +59,6 @@ impl Clients {
         }
     }
 
-    /// Whether any operation was invoked.
-    pub(crate) fn any_invoked(&self) -> bool {
-        !self.last_operations.is_empty()
-    }
-
     /// Returns the first Invoke of an operation.
     pub(crate) fn invocation(&self, op: Op) -> Option<&Invocation> {
         self.invoked.get(&op)

@@ -2,6 +2,7 @@
 //! (§6).
 
 use super::{EntryLookup, Log, PerServer};
+use crate::order::partition_point_near_end;
 use crate::quorum::{Configuration, ServerSet, Shortfall};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Event, Index, Server, Term};
@@ -10,7 +11,7 @@ use tracecheck_schema::{Event, Index, Server, Term};
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
     /// The initial configuration, used if the log contains none.
-    initial: Configuration,
+    initial: Period,
     /// The configurations from log entries, keyed by the entry's index and term. A snapshot's
     /// configuration is stored under the last entry that the snapshot covers.
     entries: SortedMap<(Index, Term), Configuration>,
@@ -18,22 +19,32 @@ pub(crate) struct Members {
     committed: SortedMap<Index, Term>,
     /// Whether the last record changed the configuration stored in an existing entry.
     has_replaced_entry: bool,
-    servers: PerServer<ActiveConfiguration>,
+    servers: PerServer<History>,
 }
 
-/// The configuration that a server uses; `None` for the initial one.
+/// A configuration that a server used, from one of its records on.
+#[derive(Clone, Debug)]
+pub(crate) struct Period {
+    /// The position of that record among the server's records.
+    since: u64,
+    /// The index of the configuration's entry; 0 for the initial configuration.
+    pub(crate) index: Index,
+    pub(crate) configuration: Configuration,
+}
+
+/// The configurations that a server has used.
 #[derive(Clone, Debug, Default)]
-struct ActiveConfiguration {
-    /// The current configuration and the index of its entry.
-    current: Option<(Index, Configuration)>,
-    /// The configuration at the start of the current step.
-    at_step_start: Option<(Index, Configuration)>,
+struct History {
+    /// Oldest first. Empty as long as the server has used only the initial configuration.
+    periods: Vec<Period>,
+    /// The position of the first record of the current step.
+    step_start: u64,
 }
 
 impl Members {
     pub(super) fn new(voters: &[Server]) -> Members {
         Members {
-            initial: Configuration::new(voters),
+            initial: Period { since: 0, index: 0, configuration: Configuration::new(voters) },
             entries: SortedMap::default(),
             committed: SortedMap::default(),
             has_replaced_entry: false,
@@ -59,15 +70,12 @@ impl Members {
         }
     }
 
-    pub(super) fn begin_step(&mut self, server: Server) {
-        if !self.entries.is_empty() {
-            let active = self.servers.get_mut(server);
-            active.at_step_start = active.current.clone();
-        }
+    pub(super) fn begin_step(&mut self, server: Server, position: u64) {
+        self.servers.get_mut(server).step_start = position;
     }
 
-    /// Updates a server's configuration after its log has changed.
-    pub(super) fn update_from_log(&mut self, server: Server, log: &Log) {
+    /// Updates a server's configuration after the record at `position` has changed its log.
+    pub(super) fn update_from_log(&mut self, server: Server, log: &Log, position: u64) {
         if self.entries.is_empty() {
             return;
         }
@@ -82,11 +90,26 @@ impl Members {
             })
         };
 
-        let now = log
-            .latest(&self.entries)
-            .or_else(find_in_snapshot)
-            .map(|(index, members)| (index, members.clone()));
-        self.servers.get_mut(server).current = now;
+        let latest = log.latest(&self.entries).or_else(find_in_snapshot);
+        let latest = latest.unwrap_or((0, &self.initial.configuration));
+        let current = self.configuration_of(server);
+        if latest == current {
+            return;
+        }
+        let current_index = current.0;
+
+        // One write may contain several configurations, and each of them has applied in turn.
+        let earlier = self.entries.iter().filter(|((index, term), _)| {
+            current_index < *index && *index < latest.0 && log.term_at(*index) == Some(*term)
+        });
+        let earlier = earlier.map(|((index, _), configuration)| (*index, configuration));
+        let periods = &mut self.servers.get_mut(server).periods;
+        if periods.is_empty() {
+            periods.push(self.initial.clone());
+        }
+        for (index, configuration) in earlier.chain([latest]) {
+            periods.push(Period { since: position, index, configuration: configuration.clone() });
+        }
     }
 
     /// Whether the last record changed the configuration stored in an existing entry. Configuration
@@ -102,14 +125,44 @@ impl Members {
 
     /// Returns the initial configuration.
     pub(crate) fn initial(&self) -> &Configuration {
-        &self.initial
+        &self.initial.configuration
     }
 
     /// Returns the configuration that a server uses and the index of its entry, which is 0 for the
     /// initial configuration.
     pub(crate) fn configuration_of(&self, server: Server) -> (Index, &Configuration) {
-        let now = self.servers.get(server).and_then(|view| view.current.as_ref());
-        now.map_or((0, &self.initial), |(index, configuration)| (*index, configuration))
+        let current = self.periods(server).last().unwrap_or(&self.initial);
+        (current.index, &current.configuration)
+    }
+
+    fn periods(&self, server: Server) -> &[Period] {
+        match self.servers.get(server) {
+            Some(history) if !history.periods.is_empty() => &history.periods,
+            _ => std::slice::from_ref(&self.initial),
+        }
+    }
+
+    /// Returns the configuration that a server used before its record at position `from`, followed
+    /// by those that it adopted up to position `to`. The result is never empty.
+    pub(crate) fn used_between(&self, server: Server, from: u64, to: u64) -> &[Period] {
+        let periods = self.periods(server);
+        let end = partition_point_near_end(periods.len(), |index| periods[index].since <= to);
+        let start = partition_point_near_end(end, |index| periods[index].since < from);
+        &periods[start.saturating_sub(1)..end]
+    }
+
+    /// Returns the configuration with which a server began its current step, followed by those
+    /// that it has adopted since.
+    pub(crate) fn used_in_step(&self, server: Server) -> &[Period] {
+        let step_start = self.servers.get(server).map_or(0, |history| history.step_start);
+        self.used_between(server, step_start, u64::MAX)
+    }
+
+    /// Whether the configuration's entry has not been replaced in this log.
+    pub(crate) fn is_kept(&self, period: &Period, log: &Log) -> bool {
+        let Period { index, configuration, .. } = period;
+        let is_same = |term| self.entries.get(&(*index, term)) == Some(configuration);
+        *index == 0 || log.term_at(*index).is_none_or(is_same)
     }
 
     /// Returns the entry in this log that began the server's current, uninterrupted period as a
@@ -132,13 +185,24 @@ impl Members {
         self.configuration_of(server).1.is_voter(voter)
     }
 
-    /// Returns how far `granted` falls short of a quorum in the configuration of `server`. A quorum
-    /// in the configuration from before this step also counts, because the step may have counted
-    /// the votes first.
-    pub(crate) fn shortfall(&self, server: Server, granted: &ServerSet) -> Option<Shortfall> {
-        let shortfall = self.configuration_of(server).1.shortfall(granted)?;
-        let before = self.servers.get(server).and_then(|view| view.at_step_start.as_ref());
-        let before = before.map_or(&self.initial, |(_, configuration)| configuration);
-        before.shortfall(granted).map(|_| shortfall)
+    /// Returns how far `holders` fall short of the quorum that a leader needs to commit the entry
+    /// at `index` in its current step.
+    ///
+    /// A trace does not show whether a step first committed the entry or first appended the next
+    /// configuration, so either configuration may apply. But a configuration is appended only after
+    /// the previous one is committed, so it cannot help to commit that one, or any earlier entry.
+    pub(crate) fn commit_shortfall(
+        &self,
+        leader: Server,
+        index: Index,
+        holders: &ServerSet,
+    ) -> Option<Shortfall> {
+        let used = self.used_in_step(leader);
+        let first = used.iter().rposition(|period| period.index <= index).unwrap_or(0);
+        let shortfall = used[first].configuration.shortfall(holders)?;
+        match used.get(first + 1).filter(|_| used[first].index < index) {
+            Some(next) => next.configuration.shortfall(holders).and(Some(shortfall)),
+            None => Some(shortfall),
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! When a server may respond to a client (K4).
+//! When a server may respond to a client, or confirm a read (K4).
 
-use super::reads::{Reads, UnsafeRead};
+use super::reads::{Reads, Unmet, UnsafeRead};
 use crate::context::{Context, Invocation};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
@@ -11,7 +11,8 @@ pub(crate) const K4: RuleInfo = RuleInfo {
     lab: "3A",
     sentence: "A server responds to a write only when it knows that the write is committed. The \
                same holds for a get, unless a quorum confirmed the coordinator's leadership after \
-               the get was invoked and the response reflects everything committed by then.",
+               the get was invoked and the response reflects everything committed by then. \
+               Raft confirms each read under the same conditions.",
     source: "Raft §8; thesis §6.4 (ReadIndex); a common mistake is to serve a get directly from \
              the coordinator's map",
     explanation: "\
@@ -151,7 +152,7 @@ impl SafeResponses {
                 tally.met();
             }
             Some(UnsafeRead::Undecided(reason)) => tally.unknown(|| reason),
-            Some(UnsafeRead::Violation { reason, witness, expected }) => {
+            Some(UnsafeRead::Violation(Unmet { reason, witness, expected })) => {
                 self.fail(cx, response.failure(cx, &reason, witness, expected), tally);
             }
         }
@@ -192,7 +193,7 @@ impl Rule for SafeResponses {
                 self.has_preexisting_logs |= at.inc == 1;
                 return;
             }
-            _ => return self.reads.observe(cx, server, record),
+            _ => return self.reads.observe(cx, server, record, tally),
         };
 
         // Without Raft there are no commits. K5 judges what an unreplicated service executes.

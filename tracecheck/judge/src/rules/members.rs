@@ -73,7 +73,7 @@ fn appended_configuration<'a>(
     Some(AppendedConfiguration { leader, state, log, index, new, old_index: before, old })
 }
 
-fn format_servers(servers: &ServerSet) -> String {
+pub(super) fn format_servers(servers: &ServerSet) -> String {
     let names: Vec<String> = servers.servers().map(|server| server.to_string()).collect();
     if names.is_empty() { "none".to_owned() } else { join_and(&names) }
 }
@@ -135,14 +135,42 @@ its log, and no server without that entry can win an election.
 Common bugs: comparing the last change with the lastApplied of an earlier term; checking only the first of the
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
-    wants: Wants::Only(&[Action::ConfigEntry]),
+    wants: Wants::Only(&[Action::ConfigEntry, Action::CoordCommit]),
     make: || Box::new(OneChangeAtATime),
 };
 
 struct OneChangeAtATime;
 
+fn early_change(server: Server, term: Term) -> Failure {
+    Failure::new(
+        format!(
+            "{server} changed the configuration before it had committed an entry from its current \
+             term {term}."
+        ),
+        format!("{server} should have waited until its first entry of term {term} was committed."),
+    )
+}
+
+/// Checks a step that both changes the configuration and commits the leader's first entry. Its
+/// state shows only the commit, which must not have depended on the change.
+fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
+    let leader = cx.judged(record)?;
+    let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
+    let [old, new, ..] = cx.members.used_in_step(leader) else { return None };
+    let is_first = entry_term == term && cx.log(leader)?.term_at(index.checked_sub(1)?)? < term;
+    let lacks_quorum =
+        || old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some();
+    (is_first && (index >= new.index || lacks_quorum())).then(|| {
+        let note = format!("committed only with the configuration of entry {}", new.index);
+        early_change(leader, term).shown_by(record.at, note)
+    })
+}
+
 impl Rule for OneChangeAtATime {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Some(failure) = check_first_commit(cx, record) {
+            return tally.fail_unless_missing(cx.missing(), "a replica of the entry", failure);
+        }
         let Some(AppendedConfiguration { leader: server, state, index, old_index: before, .. }) =
             appended_configuration(cx, record)
         else {
@@ -161,16 +189,7 @@ impl Rule for OneChangeAtATime {
                 format!("{server} should have waited until entry {before} was committed."),
             )
         } else if own_term.is_some_and(|own_term| own_term < term) {
-            Failure::new(
-                format!(
-                    "{server} changed the configuration before it had committed an entry from its \
-                     current term {term}."
-                ),
-                format!(
-                    "{server} should have waited until its first entry of term {term} was \
-                     committed."
-                ),
-            )
+            early_change(server, term)
         } else {
             return tally.met();
         };
@@ -329,7 +348,7 @@ pub(crate) const M4: RuleInfo = RuleInfo {
     id: "M4",
     lab: "4A",
     sentence: "A learner becomes a voter only when it has every entry that was committed before it \
-               became a learner.",
+               became a learner. Any other server needs every entry that is committed.",
     source: "Raft §6 (new servers join as non-voting members); thesis §4.2.1",
     explanation: "\
 A voter with an empty log counts towards every majority but cannot acknowledge anything. Until it has caught up, it
@@ -441,11 +460,16 @@ impl Rule for LearnersCatchUp {
 
         // A voter that is becoming a learner still votes while the configuration is joint, and the
         // change can be undone.
-        let is_learner =
-            |server: &Server| old.learners.contains(*server) && !old.outgoing.contains(*server);
-        for promoted in new.voters.servers().filter(is_learner) {
-            let since = cx.members.learner_since(log, promoted);
-            let Some(&before) = since.and_then(|since| self.committed.get(&since)) else {
+        for promoted in new.voters.servers().filter(|server| !old.is_voter(*server)) {
+            let is_learner = old.learners.contains(promoted);
+            let committed = if is_learner {
+                let since = cx.members.learner_since(log, promoted);
+                since.and_then(|since| self.committed.get(&since)).copied()
+            } else {
+                // The step may have committed more after it appended the entry.
+                cx.step(leader).before.map(|(state, _)| state.commit_index)
+            };
+            let Some(before) = committed else {
                 // A scripted server may have added the learner, in which case the commit index at
                 // that time is unknown.
                 if let Some(missing) = cx.missing() {
@@ -485,11 +509,11 @@ impl Rule for LearnersCatchUp {
                 format!("entries up to {upto}")
             };
 
+            let when = if is_learner { " before it became a learner" } else { "" };
             let failure = Failure::new(
                 format!(
                     "{leader} promoted {promoted} to voter when {promoted} was known to have \
-                     {actual}, even though entry {before} had been committed before it became a \
-                     learner."
+                     {actual}, even though entry {before} had been committed{when}."
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),
             );

@@ -3,6 +3,7 @@
 //! Every rule has an example that violates it and no other rule.
 
 mod answers;
+mod changes;
 mod clients;
 mod durability;
 mod elections;
@@ -24,7 +25,7 @@ mod system;
 
 use crate::rule::RuleInfo;
 
-static CATALOGUE: [RuleInfo; 48] = [
+static CATALOGUE: [RuleInfo; 50] = [
     integrity::T1,
     integrity::T2,
     integrity::T3,
@@ -43,6 +44,7 @@ static CATALOGUE: [RuleInfo; 48] = [
     elections::terms::E8,
     elections::stale::E9,
     elections::grants::E10,
+    elections::campaigns::E11,
     durability::D1,
     log::append::L1,
     log::confirms::L2,
@@ -60,6 +62,7 @@ static CATALOGUE: [RuleInfo; 48] = [
     members::M2,
     members::M3,
     members::M4,
+    changes::M5,
     clients::K1,
     clients::K2,
     handling::K3,

@@ -111,16 +111,20 @@ pub(crate) const E10: RuleInfo = RuleInfo {
     lab: "2A",
     sentence: "A server refuses to grant its vote only for a valid reason: its term is higher, it \
                has voted for another candidate in that term, the candidate's log is less up to \
-               date, it has recently heard from a live leader, or it is not a voter.",
-    source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.2.3 (live leader)",
+               date, it has recently heard from a live leader, or neither it nor the candidate \
+               counts it as a voter.",
+    source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.1 (configurations), §4.2.3 \
+             (live leader)",
     explanation: "\
 A server that refuses votes without a valid reason delays elections, and if enough servers do so, the cluster
 never elects a leader. The kit derives the reason from the server's state, and this rule checks it.
+A server may be a voter in a configuration that has not reached it yet. The candidate may then need its vote and
+its pre-vote, so it must not refuse either because of its own configuration.
 Common bugs: refusing because votedFor is set, without checking whether it is this candidate or belongs to an
 older term; requiring \"more up to date\" instead of \"at least as up to date\" when comparing logs; refusing
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
-    wants: Wants::Only(&[Action::VoteReject]),
+    wants: Wants::Only(&[Action::VoteReject, Action::PreVoteReject]),
     make: || Box::new(ValidRefusals),
 };
 
@@ -257,10 +261,28 @@ impl RefusedVote<'_> {
         )
     }
 
-    fn check_not_voter(&self) -> Option<Failure> {
-        let is_voter = self.cx.members.is_voter(self.voter, self.voter);
-        is_voter.then(|| {
-            self.invalid_reason("the recorded reason is that it is not a voter, but it is one")
+    /// `action` is what the server refused to do, and `at` is the refusal.
+    fn check_not_voter(&self, action: &str, at: Stamp) -> Option<Failure> {
+        let RefusedVote { cx, voter, candidate, term, .. } = *self;
+        if cx.members.is_voter(voter, voter) {
+            return Some(
+                self.invalid_reason("the recorded reason is that it is not a voter, but it is one"),
+            );
+        }
+
+        let seen = cx.order.seen(at, candidate.into());
+        let known = cx.members.used_between(candidate, seen, seen).last()?;
+        known.configuration.is_voter(voter).then(|| {
+            Failure::new(
+                format!(
+                    "{voter} refused {action} for {candidate} in term {term}. It is not a voter in \
+                     its own configuration, but it is one in {candidate}'s."
+                ),
+                format!(
+                    "{voter} should have answered without consulting its configuration, which may \
+                     be out of date."
+                ),
+            )
         })
     }
 }
@@ -268,9 +290,17 @@ impl RefusedVote<'_> {
 impl Rule for ValidRefusals {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(voter) = cx.judged(record) else { return };
-        let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event
-        else {
-            return;
+        let (candidate, term, reason, action) = match record.event {
+            Event::VoteReject { candidate_server_id, term, reason, .. } => {
+                (candidate_server_id, term, reason, "to vote")
+            }
+            // Thesis §9.6 does not list the reasons to refuse a pre-vote, but §4.1 excludes one.
+            Event::PreVoteReject { candidate_server_id, term, reason, .. }
+                if reason == Some(RejectReason::NotVoter) =>
+            {
+                (candidate_server_id, term, reason, "a pre-vote")
+            }
+            _ => return,
         };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 
@@ -285,7 +315,7 @@ impl Rule for ValidRefusals {
                 Some(log) => refusal.check_log_behind(log),
             },
             Some(RejectReason::LiveLeader) => refusal.check_live_leader(),
-            Some(RejectReason::NotVoter) => refusal.check_not_voter(),
+            Some(RejectReason::NotVoter) => refusal.check_not_voter(action, record.at),
         };
 
         let Some(failure) = invalid_reason else { return tally.met() };

@@ -1,5 +1,6 @@
 //! Rules about elections (E1 to E10): terms, votes, wins and stale messages.
 
+pub(super) mod campaigns;
 pub(super) mod grants;
 pub(super) mod stale;
 pub(super) mod terms;

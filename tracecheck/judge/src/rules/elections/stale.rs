@@ -11,7 +11,8 @@ use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State,
 pub(crate) const E9: RuleInfo = RuleInfo {
     id: "E9",
     lab: "2A",
-    sentence: "A message from an older term does not change any state or reset any timer.",
+    sentence: "A message from an older term is not accepted, and does not change any state or \
+               reset any timer.",
     source: "Raft §5.1 (a request with a stale term number is rejected); Figure 2, Receiver \
              implementation 1",
     explanation: "\
@@ -24,7 +25,7 @@ leader refuses its vote without adopting the candidate's term.
 Common bugs: resetting the timer before checking the term; counting a late vote or a late acknowledgement from
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
-    wants: Wants::Only(&[Action::Recv, Action::Send]),
+    wants: Wants::Only(&[Action::Recv, Action::Send, Action::VoteConfirm, Action::AppendConfirm]),
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 
@@ -65,7 +66,9 @@ impl Rule for IgnoresStaleMessages {
         self.match_vote_reply(record);
 
         let Some(server) = cx.judged(record) else { return };
-        let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
+        let Event::Recv { kind, from, term, armed, .. } = &record.event else {
+            return check_rejected(server, record, tally);
+        };
         // A granted pre-vote carries the term that the candidate wants to campaign in, which no
         // server has entered yet.
         if *kind == Kind::PreVoteReply {
@@ -131,6 +134,30 @@ impl Rule for IgnoresStaleMessages {
             failure,
         );
     }
+}
+
+/// Checks that a request that the server grants or accepts is not from an older term.
+fn check_rejected(server: Server, record: &Record, tally: &mut Tally) {
+    let (kind, from, term) = match record.event {
+        Event::VoteConfirm { candidate_server_id, term, .. } => {
+            (Kind::VoteRequest, candidate_server_id, term)
+        }
+        Event::AppendConfirm { to, term, .. } => (Kind::AppendRequest, to, term),
+        _ => return,
+    };
+    let Some(State { term: own_term, .. }) = record.state.filter(|state| state.term > term) else {
+        return;
+    };
+
+    let failure = Failure::new(
+        format!(
+            "{server} accepted {} with stale term {term} from {from} while it was in term \
+             {own_term}.",
+            message_name(kind)
+        ),
+        format!("{server} should have rejected it, with its own term {own_term} in the reply."),
+    );
+    tally.fail(failure.shown_by(record.at, format!("accepts a request of term {term}")));
 }
 
 /// Lists what a step changed in the state, as clauses without a subject.

@@ -154,7 +154,7 @@ fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvid
 }
 
 impl OneVote {
-    /// Checks that later states in the same term and incarnation still contain the vote.
+    /// Checks that the state contains a vote, for the rest of the term and incarnation.
     fn check_vote_kept(
         &mut self,
         server: Server,
@@ -181,6 +181,19 @@ impl OneVote {
                     .shown_by(at, "its vote")
                     .shown_by(record.at, "the same term without the vote"),
             );
+        }
+
+        if let (Event::VoteConfirm { candidate_server_id: to, term, .. }, None) =
+            (&record.event, state.voted_for)
+            && *term == state.term
+        {
+            let failure = Failure::new(
+                format!("{server} voted for {to} in term {term}, but did not set votedFor."),
+                format!(
+                    "{server} should have remembered its vote; otherwise, it could vote twice."
+                ),
+            );
+            return Some(failure.shown_by(record.at, "the vote"));
         }
 
         if let Some(to) = state.voted_for {

@@ -33,14 +33,18 @@ impl Rule for WinsWithQuorum {
         let Some(server) = cx.judged(record) else { return };
         let Event::ProposalAccepted { term, .. } = record.event else { return };
 
+        // A configuration that the winner appends in the same step did not apply to the election.
+        let configuration = &cx.members.used_in_step(server)[0].configuration;
         let mut granted = ServerSet::default();
         let mut responders = Vec::new();
         let mut notes = Vec::new();
         for vote in cx.votes(term, server) {
-            let voter = cx.members.is_voter(server, vote.voter);
-            let note = if !cx.order.happens_before(vote.at, record.at) {
+            // A crash can undo a vote that is still waiting for the disk.
+            let cast =
+                if cx.real_disks && vote.voter != server { vote.sent } else { Some(vote.at) };
+            let note = if !cast.is_some_and(|cast| cx.order.happens_before(cast, record.at)) {
                 format!("a vote that {server} had not received yet")
-            } else if !voter {
+            } else if !configuration.is_voter(vote.voter) {
                 "not a voter, so this vote does not count".to_owned()
             } else {
                 granted.insert(vote.voter);
@@ -50,7 +54,7 @@ impl Rule for WinsWithQuorum {
             notes.push((vote.at, note));
         }
 
-        let Some(shortfall) = cx.members.shortfall(server, &granted) else {
+        let Some(shortfall) = configuration.shortfall(&granted) else {
             return tally.met();
         };
 

@@ -1,10 +1,10 @@
 //! When entries are committed: by a leader (L3), and on a follower (L4).
 
 use crate::context::{Commit, Context, RequestLookup};
-use crate::quorum::ServerSet;
+use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
-use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
 
 pub(crate) const L3: RuleInfo = RuleInfo {
     id: "L3",
@@ -39,12 +39,18 @@ struct Copies {
     unknown_voter: Option<Server>,
 }
 
-fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index) -> Copies {
+fn find_copies(
+    cx: &Context,
+    at: Stamp,
+    server: Server,
+    (term, index): (Term, Index),
+    shortfall: &Shortfall,
+) -> Copies {
     let mut servers = vec![];
     let mut witnesses = vec![];
     let mut unknown_voter = None;
 
-    for voter in cx.servers_seen().filter(|voter| cx.members.is_voter(server, *voter)) {
+    for voter in cx.servers_seen().filter(|voter| shortfall.counts(*voter)) {
         let Some(replica) = cx.replica(voter) else { continue };
         let Some(copy) = replica.first_copy(term, index) else {
             if !replica.is_known() {
@@ -70,24 +76,14 @@ impl Rule for LeaderCommits {
         let Some(server) = cx.judged(record) else { return };
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
 
-        let has_copy = |voter: &Server| {
-            let copy = cx.replica(*voter).and_then(|replica| replica.first_copy(term, index));
-            copy.is_some_and(|copy| {
-                copy.since.position <= cx.order.seen(record.at, (*voter).into())
-            })
-        };
-        let mut holders = ServerSet::default();
-        for voter in cx.servers_seen().filter(has_copy) {
-            holders.insert(voter);
-        }
-
-        let Some(shortfall) = cx.members.shortfall(server, &holders) else {
+        let holders = cx.holders(term, index, record.at);
+        let Some(shortfall) = cx.members.commit_shortfall(server, index, &holders) else {
             return tally.met();
         };
 
         let required = shortfall.required;
         let Copies { servers, witnesses, unknown_voter } =
-            find_copies(cx, record.at, server, term, index);
+            find_copies(cx, record.at, server, (term, index), &shortfall);
         if let (None, Some(unknown_voter)) = (cx.missing(), unknown_voter) {
             let missing =
                 cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
@@ -97,11 +93,7 @@ impl Rule for LeaderCommits {
             });
         }
 
-        let names: Vec<String> = servers
-            .iter()
-            .filter(|voter| shortfall.counts(**voter))
-            .map(Server::to_string)
-            .collect();
+        let names: Vec<String> = servers.iter().map(Server::to_string).collect();
         let voter_list =
             if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
         let holders = shortfall.format_count("server", "servers");
@@ -139,7 +131,8 @@ pub(crate) const L4: RuleInfo = RuleInfo {
     id: "L4",
     lab: "2B",
     sentence: "A follower treats an entry as committed only after a leader has committed that same \
-               entry, and the follower has learned of it.",
+               entry, the follower has learned of it, and it knows that its log matches the \
+               leader's up to that entry.",
     source: "Raft §5.3; Figure 2, AppendEntries RPC, Receiver implementation 5 (leaderCommit, \
              index of last new entry)",
     explanation: "\
@@ -151,7 +144,7 @@ request has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
     example: include_str!("../examples/L4.jsonl"),
-    wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
+    wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::AppendConfirm, Action::ServerCommit]),
     make: || Box::new(FollowerCommits::default()),
 };
 
@@ -172,6 +165,7 @@ impl Rule for FollowerCommits {
                 self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 return;
             }
+            Event::AppendConfirm { .. } => return check_within_log(cx, record, tally),
             _ if record.at.inc == 1 => {
                 self.initial_commit_index = self
                     .initial_commit_index
@@ -189,13 +183,13 @@ impl Rule for FollowerCommits {
         let mut other = None;
         for commit in earlier {
             if (commit.entry_term, commit.operation) == (entry_term, operation) {
-                return tally.met();
+                return commit_record.judge_match(cx, record.state, tally);
             }
             other = Some(commit);
         }
 
         if other.is_none() && cx.commits.committed_before(index, record.at, &cx.order) {
-            return tally.met();
+            return commit_record.judge_match(cx, record.state, tally);
         }
         // A scripted leader records no commits.
         if other.is_none() && (cx.has_scripted_server() || index <= self.initial_commit_index) {
@@ -211,6 +205,29 @@ impl Rule for FollowerCommits {
     }
 }
 
+/// Checks that a follower's commit index is within its log. Entries that it receives later would
+/// count as committed, without a record that says so.
+fn check_within_log(cx: &Context, record: &Record, tally: &mut Tally) {
+    let (Some(server), Some(State { commit_index, last_index, .. })) =
+        (cx.judged(record), record.state)
+    else {
+        return;
+    };
+    if commit_index > last_index {
+        let failure = Failure::new(
+            format!(
+                "{server} advanced its commit index to {commit_index}, but its last log index was \
+                 {last_index}."
+            ),
+            format!(
+                "{server} should have used the minimum of leaderCommit and the index of the last \
+                 new entry."
+            ),
+        );
+        tally.fail(failure.shown_by(record.at, format!("commit index {commit_index}")));
+    }
+}
+
 /// A ServerCommit record.
 struct FollowerCommit {
     server: Server,
@@ -221,6 +238,30 @@ struct FollowerCommit {
 }
 
 impl FollowerCommit {
+    /// Checks that the follower knew that it had the committed entry, and was not merely lucky. A
+    /// log that ends with an entry of the leader's term matches the leader's as a whole.
+    fn judge_match(&self, cx: &Context, state: Option<State>, tally: &mut Tally) {
+        let FollowerCommit { server, term, index, at, .. } = *self;
+        let updates = cx.replica(server).map(|replica| replica.leader_updates);
+        let matched =
+            updates.filter(|updates| updates.term == term).map_or(0, |updates| updates.match_index);
+        if index <= matched || state.is_none_or(|state| state.last_term == term) {
+            return tally.met();
+        }
+        // A snapshot also shows how far the logs match.
+        let Some((leader, _)) = cx.current_request(server) else { return tally.met() };
+
+        let failure = Failure::new(
+            format!(
+                "{server} treated entry {index} as committed, but had not verified its log against \
+                 {leader}'s up to that entry."
+            ),
+            self.expected(cx),
+        );
+        let failure = failure.shown_by(at, format!("treats entry {index} as committed"));
+        tally.fail_unless_missing(cx.describe_missing_from(server), "an AppendConfirm", failure);
+    }
+
     /// Judges the record against the leader's messages when the commit itself is not recorded.
     fn judge_by_message(&self, cx: &Context, tally: &mut Tally) {
         let FollowerCommit { server, term, index, .. } = *self;

@@ -1,0 +1,75 @@
+//! Records the successful answers to reads and membership changes.
+//!
+//! Decision: the cause of an answer is the server's last record before the request arrived, so the
+//! judge can tell which evidence is newer than the request. Rejected: a record for each arrival,
+//! which would add one to every read.
+
+use super::Step;
+use super::entries::member_lists;
+use crate::core::{Effect, Input, Membership};
+use labrpc::Recorder;
+use labrpc::schema::{Event, Stamp};
+use std::collections::VecDeque;
+
+/// The requests that a core has not answered yet, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OpenRequests {
+    reads: VecDeque<Request>,
+    /// Membership changes and leadership transfers, which are answered with the same effect.
+    changes: VecDeque<Request>,
+}
+
+#[derive(Clone, Debug)]
+struct Request {
+    id: u64,
+    /// The server's last record before the request arrived.
+    after: Option<Stamp>,
+    /// The configuration that a membership change asks for.
+    members: Option<Membership>,
+}
+
+/// Removes the oldest request with this ID.
+fn take(requests: &mut VecDeque<Request>, id: u64) -> Option<Request> {
+    requests.remove(requests.iter().position(|request| request.id == id)?)
+}
+
+impl OpenRequests {
+    /// Records the answers in a step, after its writes and commits. `after` is the last record
+    /// before the step.
+    pub(super) fn observe(&mut self, step: &Step<'_>, after: Option<Stamp>, recorder: &Recorder) {
+        match *step.input {
+            Input::Read { id } => self.reads.push_back(Request { id, after, members: None }),
+            Input::Change { id, ref members } => self.add_change(id, after, Some(members.clone())),
+            Input::Transfer { id, .. } => self.add_change(id, after, None),
+            _ => {}
+        }
+
+        for effect in step.effects {
+            let (event, cause) = match *effect {
+                Effect::ReadAt { id, result } => {
+                    let request = take(&mut self.reads, id);
+                    let Ok(index) = result else { continue };
+                    (Event::ReadPoint { id, index }, request.and_then(|request| request.after))
+                }
+                Effect::Settled { id, result } => {
+                    let request = take(&mut self.changes, id).filter(|_| result.is_ok());
+                    let Some(Request { after, members: Some(members), .. }) = request else {
+                        continue;
+                    };
+                    let (voters, _, learners) = member_lists(&members);
+                    (Event::change_done(&voters, &learners), after)
+                }
+                _ => continue,
+            };
+            recorder.record(event, Some(step.after.into()), cause);
+        }
+    }
+
+    fn add_change(&mut self, id: u64, after: Option<Stamp>, mut members: Option<Membership>) {
+        // A script uses one ID for all requests, so an answer could belong to either of the two.
+        for other in self.changes.iter_mut().filter(|other| other.id == id) {
+            (other.members, members) = (None, None);
+        }
+        self.changes.push_back(Request { id, after, members });
+    }
+}

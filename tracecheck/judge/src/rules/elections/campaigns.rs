@@ -1,0 +1,109 @@
+//! When a server may start an election (E11).
+
+use crate::context::{Context, Trigger};
+use crate::quorum::ServerSet;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
+
+pub(crate) const E11: RuleInfo = RuleInfo {
+    id: "E11",
+    lab: "2A",
+    sentence: "A server becomes a candidate only if it is a voter, or does not know yet that its \
+               latest configuration is committed. Pre-votes start an election only if a quorum has \
+               granted them for that term.",
+    source: "Thesis §9.6 (pre-vote), §4.2.1 (non-voting members), §4.2.2 (removed servers)",
+    explanation: "\
+An election raises the term, and the higher term deposes a working leader. So a server first asks for pre-votes,
+and continues only if it could win: the quorum is the same as for votes. A learner or a removed server must not
+lead at all. Only while its removal may be uncommitted can the others still need it as their leader.
+Common bugs: counting refused pre-votes, or those for an earlier term; counting learners, or only one half of a
+joint configuration; starting an election on a learner, after a timeout or a TimeoutNow.",
+    example: include_str!("../examples/E11.jsonl"),
+    wants: Wants::Only(&[Action::PreVoteConfirm, Action::Proposal]),
+    make: || Box::new(ValidCampaigns::default()),
+};
+
+#[derive(Default)]
+struct ValidCampaigns {
+    /// The first pre-vote of each server, keyed by term and candidate.
+    pre_votes: SortedMap<(Term, Server), Vec<(Server, Stamp)>>,
+}
+
+/// Checks that the candidate is a voter, or may still be needed as one.
+fn check_voter(cx: &Context, server: Server, term: Term, commit_index: u64) -> Option<Failure> {
+    let period = &cx.members.used_in_step(server)[0];
+    if period.configuration.is_voter(server) || period.index > commit_index {
+        return None;
+    }
+
+    let origin = match period.index {
+        0 => "the initial configuration".to_owned(),
+        index => format!("the committed configuration of entry {index}"),
+    };
+    Some(Failure::new(
+        format!("{server} became a candidate in term {term}, but it is not a voter in {origin}."),
+        format!("{server} should have remained a follower."),
+    ))
+}
+
+impl ValidCampaigns {
+    /// Checks that a quorum had granted its pre-votes before the record `at`.
+    fn check_pre_votes(
+        &self,
+        cx: &Context,
+        server: Server,
+        term: Term,
+        at: Stamp,
+    ) -> Option<Failure> {
+        let pre_votes = self.pre_votes.get(&(term, server)).into_iter().flatten();
+        let received = pre_votes.filter(|(_, granted)| cx.order.happens_before(*granted, at));
+        // A scripted server does not record its pre-votes.
+        let scripted = cx.all_servers.iter().copied().filter(|other| !cx.is_judged(*other));
+        let granted: ServerSet =
+            received.clone().map(|(voter, _)| *voter).chain(scripted).chain([server]).collect();
+        let shortfall = cx.members.used_in_step(server)[0].configuration.shortfall(&granted)?;
+
+        let failure = Failure::new(
+            format!(
+                "{server} became a candidate in term {term} with {}, but needed {}.",
+                shortfall.format_count("pre-vote", "pre-votes"),
+                shortfall.required
+            ),
+            format!(
+                "{server} should have waited until a quorum had granted pre-votes for that term."
+            ),
+        );
+        Some(failure.shown_by_all(received.map(|(voter, at)| {
+            (*at, if shortfall.counts(*voter) { "a pre-vote" } else { "not one of these voters" })
+        })))
+    }
+}
+
+impl Rule for ValidCampaigns {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let term = match record.event {
+            Event::Proposal { term, .. } => term,
+            Event::PreVoteConfirm { candidate_server_id, term, .. } => {
+                let pre_votes = self.pre_votes.get_or_default((term, candidate_server_id));
+                if pre_votes.iter().all(|(voter, _)| *voter != server) {
+                    pre_votes.push((server, record.at));
+                }
+                return;
+            }
+            _ => return,
+        };
+        let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
+
+        let failure = check_voter(cx, server, term, state.commit_index).or_else(|| {
+            let Trigger::Message { kind: Kind::PreVoteReply, .. } = cx.step(server).trigger else {
+                return None;
+            };
+            self.check_pre_votes(cx, server, term, record.at)
+        });
+        let Some(failure) = failure else { return tally.met() };
+        let failure = failure.shown_by(record.at, "becomes a candidate");
+        tally.fail_unless_missing(cx.missing(), "a pre-vote or a configuration", failure);
+    }
+}
