@@ -274,9 +274,9 @@ fn rules_are_listed_and_explained() {
         assert!(out.contains("Violation: ") && out.contains("\n>"), "{out}");
         assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     }
-    let CliOutput { code, err, .. } = cli.run(&["explain", "E11"]);
+    let CliOutput { code, err, .. } = cli.run(&["explain", "E19"]);
     assert_eq!(code, 2);
-    assert!(err.contains("unknown rule `E11`; did you mean E1, "), "{err}");
+    assert!(err.contains("unknown rule `E19`; did you mean E1, "), "{err}");
 }
 
 /// `tracecheck log FILE | head -1` exits without an error.

@@ -83,7 +83,7 @@ fn leader_completeness() -> Cases {
         .pass("elected late, without an entry of a later term",
             Script::started(3).campaign(3, 1).grant(3, 2, 1).election(1, 2, 2).write(1, &[(1, 2, 0)])
                 .replicate(1, 2, 2, (0, 0), &[(1, 2, 0)]).commit(1, 2, &[(1, 2, 0)])
-                .recv(3, 2).wins(3, 1).end(), 1)
+                .recv(3, 2).wins(3, 1).election(1, 2, 3).end(), 2)
         .vacuous("committed after the election, when the leader has written the entry again",
             replicated().election(2, 3, 2).write(2, &TWO_ENTRIES).commit(1, 1, &TWO_ENTRIES).end())
         .pass("elected again", with_late_commit().election(1, 3, 3).end(), 3)

@@ -2,6 +2,7 @@
 
 mod attacks;
 mod burst;
+mod evidence;
 mod golden;
 mod idle;
 mod leaving;
@@ -49,6 +50,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst),
         ("large_writes_are_delivered", burst::large_writes_are_delivered),
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),
+        ("removed_evidence_is_missed", evidence::removed_evidence_is_missed),
         ("a_released_data_directory_opens", released::data_directory_opens),
     ];
     let with_prefix = |prefix: &'static str, tests: &'static [(&str, Test)]| {
