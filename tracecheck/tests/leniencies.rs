@@ -136,6 +136,9 @@ const LENIENCIES: &[(&str, &str)] = &[
      "L3: a joint configuration, with the one that follows it"),
     ("M2: the leader's first entry is committed in the step of the change",
      "M2: the leader's first entry is committed by the change"),
+    // The trace of a real server that applies its log at startup does not show its disk.
+    ("M2: the leader's first entry is committed by the change, with real disks",
+     "M2: the leader's first entry is committed by the change"),
     // A new leader passes on a commit index that it learned as a follower.
     ("L4: from a later leader", "L4: a leftover entry of another leader"),
     // AppendEntries is not the only proof that two logs match.

@@ -82,9 +82,8 @@ fn refusals() -> Cases {
 fn commits() -> Cases {
     let command = (2, 1, 12);
     // s1 and s2 are the voters. In one step, s1 removes s2 and commits everything.
-    let remove_s2 = |script: &mut Script| script
-        .step(1, |script| script.configure(1, THIRD, &[1], &[], &[]).commit(1, 1, &[command, THIRD]))
-        .end();
+    let remove_s2 = |script: &mut Script| script.step(1, |script|
+        script.configure(1, THIRD, &[1], &[], &[]).commit(1, 1, &[command, THIRD])).end();
     // s1 is the only voter, and s2 has its first entry.
     let only_voter = || leader(2, 1).write(1, &[command]).clone();
     let add_s2 = |committed: &[Entry]| only_voter()
@@ -93,7 +92,8 @@ fn commits() -> Cases {
     let one_write = || {
         let mut script = shrinking();
         let (voters, voters_outgoing, learners) = (vec![s(1)], vec![], vec![]);
-        let entry = Event::ConfigEntry { index: 3, entry_term: 1, voters, voters_outgoing, learners };
+        let entry =
+            Event::ConfigEntry { index: 3, entry_term: 1, voters, voters_outgoing, learners };
         script.step(1, |script| script.record(1, entry).write(1, &[SECOND, THIRD])
             .commit(1, 1, &[SECOND, THIRD])).end()
     };
@@ -127,9 +127,8 @@ fn commits() -> Cases {
 #[rustfmt::skip]
 fn first_commits() -> Cases {
     let elected = || Script::started(2).election(1, 2, 1).write(1, &[FIRST]).clone();
-    let remove_s2 = |script: &mut Script| script
-        .step(1, |script| script.configure(1, SECOND, &[1], &[], &[]).commit(1, 1, &[FIRST, SECOND]))
-        .end();
+    let remove_s2 = |script: &mut Script| script.step(1, |script|
+        script.configure(1, SECOND, &[1], &[], &[]).commit(1, 1, &[FIRST, SECOND])).end();
     Cases::of("M2")
         .fail("the leader's first entry is committed by the change", remove_s2(&mut elected()),
             "s1 changed the configuration before it had committed an entry from its current term \
@@ -137,6 +136,10 @@ fn first_commits() -> Cases {
             &["s1#14 committed only with the configuration of entry 2"])
         .pass("the leader's first entry is committed in the step of the change",
             remove_s2(elected().replicate(1, 2, 1, (0, 0), &[FIRST])), 1)
+        .pass("the leader's first entry is committed by the change, with real disks",
+            Script::started(2).with_real_disks().election(1, 2, 1).write(1, &[FIRST]).sync(1)
+                .step(1, |script| script.configure(1, SECOND, &[1], &[], &[])
+                    .commit(1, 1, &[FIRST])).end(), 1)
 }
 
 #[rustfmt::skip]

@@ -138,7 +138,8 @@ fn follower_commits() -> Cases {
     };
     let beyond_log = || Script::committed(&ENTRIES).append(1, 3, 1, (0, 0), &[])
         .set(3, |state| state.commit_index = 2).appended(1, 3, 1).agree(3, 1, 1, 0).end();
-    let with_own_term = || Script::committed(&ENTRIES).restart(2, State { term: 1, ..INITIAL_STATE })
+    let with_own_term = || Script::committed(&ENTRIES)
+        .restart(2, State { term: 1, ..INITIAL_STATE })
         .restored(2, (1, None), (0, 0), &ENTRIES).log(2, 2, 1).heartbeat(1, 2, 1)
         .learn_commit(2, 1, &ENTRIES).clone();
     Cases::of("L4")
@@ -174,7 +175,8 @@ fn follower_commits() -> Cases {
         .pass("not verified, but the log ends in the leader's term", with_own_term().end(), 2)
         .pass("only a later commit is recorded",
             Script::with_leader().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES)
-                .commit(1, 1, &ENTRIES[1..]).heartbeat(1, 2, 1).learn_commit(2, 1, &[FIRST]).end(), 1)
+                .commit(1, 1, &ENTRIES[1..]).heartbeat(1, 2, 1).learn_commit(2, 1, &[FIRST])
+                .end(), 1)
         .vacuous("committed before the trace began",
             Script::of(3).set(1, |state| state.commit_index = 1).start_with(1, 1, &[FIRST])
                 .start_with(2, 1, &[FIRST]).heartbeat(1, 2, 1).learn_commit(2, 1, &[FIRST]).end())

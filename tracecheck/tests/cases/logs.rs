@@ -2,7 +2,7 @@
 
 use super::Cases;
 use crate::script::{Entry, INITIAL_STATE, Script, s};
-use tracecheck::schema::{Action, State};
+use tracecheck::schema::{Action, Kind, State};
 use tracecheck_schema::Event;
 
 pub(super) fn cases() -> Vec<Cases> {
@@ -81,11 +81,13 @@ fn leader_completeness() -> Cases {
         .pass("elected with all committed entries", valid_script(), 2)
         .pass("committed after the election, when the leader had it", with_late_commit().end(), 2)
         .pass("elected late, without an entry of a later term",
-            Script::started(3).campaign(3, 1).grant(3, 2, 1).election(1, 2, 2).write(1, &[(1, 2, 0)])
+            Script::started(3).campaign(3, 1).grant(3, 2, 1).election(1, 2, 2)
+                .write(1, &[(1, 2, 0)])
                 .replicate(1, 2, 2, (0, 0), &[(1, 2, 0)]).commit(1, 2, &[(1, 2, 0)])
                 .recv(3, 2).wins(3, 1).election(1, 2, 3).end(), 2)
         .vacuous("committed after the election, when the leader has written the entry again",
-            replicated().election(2, 3, 2).write(2, &TWO_ENTRIES).commit(1, 1, &TWO_ENTRIES).end())
+            replicated().election(2, 3, 2).write(2, &TWO_ENTRIES)
+                .send(2, Kind::PreVoteReply, 1, 1).recv(1, 2).commit(1, 1, &TWO_ENTRIES).end())
         .pass("elected again", with_late_commit().election(1, 3, 3).end(), 3)
         .unknown("the restored log is not known",
             with_commit().restart_without_disk_record(2, State { last_index: 2, last_term: 1, ..without_vote })

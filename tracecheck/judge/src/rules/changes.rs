@@ -11,12 +11,13 @@ pub(crate) const M5: RuleInfo = RuleInfo {
     lab: "4A",
     sentence: "A server reports a membership change as done only when it knows that the requested \
                configuration is committed.",
-    source: "Raft §6; thesis §4.1 (the change is complete once the new configuration is committed)",
+    source: "Raft §6; thesis §4.1 (a change is complete once its configuration is committed)",
     explanation: "\
-An administrator who is told that a change is done may shut down the servers that it removed. Until the final
-configuration is committed, a new leader may not have it, and then still needs a majority of the old voters.
-Common bugs: answering when the joint configuration is committed, or when the final one is appended; reporting
-success after losing leadership, or after giving up on a new server.",
+An administrator who is told that a change is done may shut down the servers that it removed.
+Until the final configuration is committed, a new leader may not have it, and then still needs a
+majority of the old voters.
+Common bugs: answering when the joint configuration is committed, or when the final one is
+appended; reporting success after losing leadership, or after giving up on a new server.",
     example: include_str!("examples/M5.jsonl"),
     wants: Wants::Only(&[Action::Logged]),
     make: || Box::new(CommittedChanges),

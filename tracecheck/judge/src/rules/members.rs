@@ -158,8 +158,10 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
     let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
     let [old, new, ..] = cx.members.used_in_step(leader) else { return None };
     let is_first = entry_term == term && cx.log(leader)?.term_at(index.checked_sub(1)?)? < term;
-    let lacks_quorum =
-        || old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some();
+    // A trace may not show what is on a real disk, and L3 is the one rule that depends on that.
+    let lacks_quorum = || {
+        !cx.real_disks && old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some()
+    };
     (is_first && (index >= new.index || lacks_quorum())).then(|| {
         let note = format!("committed only with the configuration of entry {}", new.index);
         early_change(leader, term).shown_by(record.at, note)

@@ -148,7 +148,7 @@ impl Reads {
                 let (conditions, unsafe_read) =
                     match history.check(cx, coordinator, point, &request) {
                         Some((conditions, unmet)) => (conditions, UnsafeRead::Violation(unmet)),
-                        // `?` returns early because one ReadPoint that meets every condition is enough.
+                        // One ReadPoint that meets every condition is enough, so `?` returns early.
                         None => check_applied(cx, server, point)?,
                     };
                 if closest_attempt.as_ref().is_none_or(|(best, _)| *best < conditions) {

@@ -113,13 +113,13 @@ pub(crate) const E10: RuleInfo = RuleInfo {
                has voted for another candidate in that term, the candidate's log is less up to \
                date, it has recently heard from a live leader, or neither it nor the candidate \
                counts it as a voter.",
-    source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.1 (configurations), §4.2.3 \
-             (live leader)",
+    source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.1 (configurations), \
+             §4.2.3 (live leader)",
     explanation: "\
 A server that refuses votes without a valid reason delays elections, and if enough servers do so, the cluster
 never elects a leader. The kit derives the reason from the server's state, and this rule checks it.
-A server may be a voter in a configuration that has not reached it yet. The candidate may then need its vote and
-its pre-vote, so it must not refuse either because of its own configuration.
+A server may be a voter in a configuration that has not reached it yet. The candidate may need its
+vote and its pre-vote, so it must not refuse either because of its own configuration.
 Common bugs: refusing because votedFor is set, without checking whether it is this candidate or belongs to an
 older term; requiring \"more up to date\" instead of \"at least as up to date\" when comparing logs; refusing
 because of a leader that has been silent for longer than an election timeout.",

@@ -144,7 +144,12 @@ request has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
     example: include_str!("../examples/L4.jsonl"),
-    wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::AppendConfirm, Action::ServerCommit]),
+    wants: Wants::Only(&[
+        Action::ServerStart,
+        Action::Restored,
+        Action::AppendConfirm,
+        Action::ServerCommit,
+    ]),
     make: || Box::new(FollowerCommits::default()),
 };
 
