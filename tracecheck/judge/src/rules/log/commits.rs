@@ -211,7 +211,7 @@ impl Rule for FollowerCommits {
 }
 
 /// Checks that a follower's commit index is within its log. Entries that it receives later would
-/// count as committed, without a record that says so.
+/// count as committed without a ServerCommit record.
 fn check_within_log(cx: &Context, record: &Record, tally: &mut Tally) {
     let (Some(server), Some(State { commit_index, last_index, .. })) =
         (cx.judged(record), record.state)
