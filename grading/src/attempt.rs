@@ -15,6 +15,7 @@ use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use scenario::line::{Listed, RunLine, RunVerdict};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// Time limits, and the number of scenarios that run in parallel.
@@ -134,7 +135,7 @@ fn run_matching(
             let message = format!("the runs took more than {} s in total", limits.total.as_secs());
             return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(message))), 0));
         }
-        run_one(binary, scenario, seeds, limits.per_run.min(remaining))
+        run_one(binary, scenario, 0..seeds, limits.per_run.min(remaining))
     };
     let mut attempt = Attempt::default();
     let jobs = limits.parallelism.max(1);
@@ -147,15 +148,15 @@ fn run_matching(
 
 /// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout`
 /// limits each run.
-fn run_one(
+pub(crate) fn run_one(
     binary: &Binary,
     scenario: &Listed,
-    seeds: u64,
+    seeds: Range<u64>,
     timeout: Duration,
 ) -> Result<(Option<Finding>, u64), CliError> {
     let request = Request {
         names: vec![scenario.name.clone()],
-        seeds: Seeds::UntilFailure(seeds),
+        seeds: Seeds::RangeUntilFailure(seeds.start, seeds.end),
         jobs: 1,
         traces: Traces::Never,
     };
@@ -173,9 +174,11 @@ fn run_one(
         }
     };
     // The program may have crashed after its last run.
-    let seed_count = if scenario.seeded { seeds } else { 1 };
+    let seed_count = if scenario.seeded { seeds.end } else { 1 };
     Ok((
-        finding.or_else(|| Some(aborted_finding(scenario, seed_count.min(runs + 1), observation))),
+        finding.or_else(|| {
+            Some(aborted_finding(scenario, seed_count.min(seeds.start + runs + 1), observation))
+        }),
         runs,
     ))
 }

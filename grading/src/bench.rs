@@ -14,6 +14,7 @@ use labs::git::Git;
 use labs::run::{self, Suite};
 use labs::targets::Workspace;
 use mutants::tree::{BuildOutcome, Tree, elapsed_ms};
+use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -66,6 +67,8 @@ pub fn jobs(requested: Option<NonZeroUsize>, items: usize) -> usize {
 pub struct TestBench<'a> {
     /// The reference's programs, by package.
     pub reference: BTreeMap<String, Vec<Suite>>,
+    /// All scenarios of these packages, including those that are not run.
+    pub tests: Vec<Listed>,
     combined: Vec<CombinedProgram>,
     scenarios: Vec<String>,
     /// Only one job compiles at a time while the others run tests. The compiler already uses
@@ -80,6 +83,7 @@ impl<'a> TestBench<'a> {
         let BenchConfig { packages, changes, scenarios, seeds, jobs } = config;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let mut reference = BTreeMap::new();
+        let mut tests = Vec::new();
         let mut combined_programs = Vec::new();
         let mut reference_programs = Vec::new();
         for package in packages {
@@ -91,6 +95,7 @@ impl<'a> TestBench<'a> {
             if programs.is_empty() {
                 programs.push(tree.build_reference(&package)?);
             }
+            tests.extend(programs[0].iter().flat_map(|suite| suite.scenarios.clone()));
             for suites in &mut programs {
                 keep_scenarios(suites, scenarios);
             }
@@ -102,6 +107,7 @@ impl<'a> TestBench<'a> {
         attempt::verify_reference(&reference_programs, jobs, seeds)?;
         Ok(TestBench {
             reference,
+            tests,
             combined: combined_programs,
             scenarios: scenarios.to_vec(),
             tree: Mutex::new(tree),

@@ -26,9 +26,11 @@ pub enum Command {
     /// Run all scenarios against each planted bug in grading/mutants, and show which scenarios
     /// catch it.
     #[command(
-        after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n\n\
-                      Exit codes: 0 every mutant was killed by an expected rule or scenario; 1 \
-                      some were not; 2 the command could not run."
+        after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n  \
+                      cargo kit mutants --seed-sets 10\n\nA mutant is killed if it costs points \
+                      under the default rubric.\n\nExit codes: 0 every mutant was killed by an \
+                      expected rule or scenario, with every set of seeds; 1 some were not; 2 the \
+                      command could not run."
     )]
     Mutants(MutantsArguments),
     /// Generate all small mutations of the solution, run all scenarios, and list the mutants that
@@ -117,8 +119,12 @@ pub struct MutantsArguments {
     /// Run every scenario with all seeds, even after a mutant has been killed as expected.
     #[arg(long)]
     pub full: bool,
+    /// Check that each mutant costs points with each of K disjoint sets of N seeds, and list those
+    /// that depend on luck.
+    #[arg(long, value_name = "K", allow_negative_numbers = true, value_parser = parse_sets)]
+    pub seed_sets: Option<NonZeroU64>,
     /// Report which mutants and variants do not compile, without running anything.
-    #[arg(long, conflicts_with_all = ["full", "format"])]
+    #[arg(long, conflicts_with_all = ["full", "format", "seed_sets"])]
     pub check: bool,
     /// Number of mutants to run in parallel; builds are sequential [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
@@ -301,6 +307,12 @@ fn parse_seeds(text: &str) -> anyhow::Result<NonZeroU64> {
     text.parse()
         .ok()
         .context("the number of seeds must be a whole number of at least 1, for example --seeds 10")
+}
+
+fn parse_sets(text: &str) -> anyhow::Result<NonZeroU64> {
+    text.parse().ok().context(
+        "the number of sets must be a whole number of at least 1, for example --seed-sets 10",
+    )
 }
 
 fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {

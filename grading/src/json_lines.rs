@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// One line.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
 pub enum Line {
     /// The results for a package's mutants follow.
@@ -58,7 +58,7 @@ pub struct Header {
 }
 
 /// The result for one mutant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MutantLine {
     /// Its id.
     pub id: String,
@@ -78,6 +78,12 @@ pub struct MutantLine {
     pub equivalent: bool,
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
+    /// The points that the findings cost in each part, under the default rubric.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub costs: BTreeMap<String, f64>,
+    /// Whether it costs points with other seeds too. Present only with `--seed-sets`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub luck: Option<Luck>,
     /// The runs that were skipped because the mutant had already been killed as expected.
     #[serde(rename = "spared", default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<SkippedRuns>,
@@ -88,6 +94,39 @@ pub struct MutantLine {
     pub build_ms: u64,
     /// Wall-clock run time in milliseconds.
     pub run_ms: u64,
+}
+
+/// Whether it depends on the seeds that a mutant is caught.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Luck {
+    /// This scenario catches it, and has no seeds.
+    Seedless(String),
+    /// Each of these disjoint sets of seeds catches it.
+    EverySet {
+        /// Number of sets.
+        sets: u64,
+        /// Number of seeds in each set.
+        seeds: u64,
+    },
+    /// It passes every scenario with these seeds. Later sets were not tried.
+    Missed {
+        /// The first seed of the set.
+        first: u64,
+        /// The last one.
+        last: u64,
+        /// Whether other seeds show that it can lose acknowledged data.
+        loses_data: bool,
+    },
+}
+
+impl Luck {
+    /// Returns a sentence about the set of seeds that misses the mutant, if there is one.
+    pub(crate) fn describe_miss(&self) -> Option<String> {
+        let Luck::Missed { first, last, loses_data } = self else { return None };
+        let harm = if *loses_data { ", although it can lose acknowledged data" } else { "" };
+        Some(format!("It costs no points with seeds {first} to {last}{harm}."))
+    }
 }
 
 /// Describes the runs that were skipped because a mutant was killed early.
@@ -101,11 +140,13 @@ pub struct SkippedRuns {
 
 impl MutantLine {
     /// Returns whether this is the desired result: killed as expected, or equivalent and not
-    /// killed.
+    /// killed. A kill must not depend on luck.
     pub fn is_ok(&self) -> bool {
         let expected =
             if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
-        self.verdict == expected && self.as_expected
+        self.verdict == expected
+            && self.as_expected
+            && !matches!(self.luck, Some(Luck::Missed { .. }))
     }
 
     /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most
@@ -125,12 +166,12 @@ impl MutantLine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MutantVerdict {
-    /// At least one scenario failed.
+    /// It costs points.
     Killed,
     /// Every scenario passed with every seed.
     Survived,
-    /// No scenario failed, but some gave no verdict. The mutant counts as neither killed nor
-    /// survived.
+    /// It costs no points, but some scenarios gave no verdict. The mutant counts as neither killed
+    /// nor survived.
     NotJudged,
     /// The mutant does not compile, so the corpus needs fixing.
     NotBuilt,

@@ -2,7 +2,8 @@
 //! scenarios, a line for each mutant, and a paragraph for each unexpected result.
 
 use crate::corpus::Mutant;
-use crate::json_lines::{Finding, Header, MutantLine, MutantVerdict, SkippedRuns};
+use crate::json_lines::{Finding, Header, Luck, MutantLine, MutantVerdict, SkippedRuns};
+use crate::luck;
 use raftlab_table::{LEFT, RIGHT};
 use std::fmt::Write;
 
@@ -143,6 +144,7 @@ fn verdict(line: &MutantLine) -> String {
         MutantVerdict::Killed if !line.as_expected => {
             format!("{detectors}; EXPECTED {}", line.expect.join(" or "))
         }
+        MutantVerdict::Killed if !line.is_ok() => format!("{detectors}; DEPENDS ON LUCK"),
         MutantVerdict::Killed => detectors,
     }
 }
@@ -157,10 +159,15 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
             MutantVerdict::Killed if line.equivalent => {
                 "It is declared equivalent to the reference, but it is not.".to_owned()
             }
+            MutantVerdict::Killed if line.as_expected => {
+                line.luck.as_ref().and_then(Luck::describe_miss).unwrap_or_default()
+            }
             MutantVerdict::Killed => {
                 format!("It was killed, but not by {expected}, which should have caught it.")
             }
-            MutantVerdict::NotJudged => "No scenario failed, but some gave no verdict.".to_owned(),
+            MutantVerdict::NotJudged => {
+                "It costs no points, but some scenarios gave no verdict.".to_owned()
+            }
             MutantVerdict::NotBuilt => "It does not compile. Fix its edits.".to_owned(),
         };
         let text = format!("{}: {} ({}) {description}", line.id, mutant.description, mutant.paper);
@@ -215,6 +222,9 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         if count > 0 {
             let _ = write!(text, " {count} {label}.");
         }
+    }
+    if let Some(luck) = luck::totals(lines.iter().filter_map(|line| line.luck.as_ref())) {
+        let _ = write!(text, " {luck}");
     }
     text
 }

@@ -6,11 +6,12 @@ use crate::cli::MutantsArguments;
 use crate::combined::{self, Change};
 use crate::corpus::{self, Mutant, Variant};
 use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict};
-use crate::{matrix, parallel};
+use crate::{costs, luck, matrix, parallel};
 use labs::cli::Format;
 use labs::error::CliError;
 use labs::run::Suite;
 use mutants::tree::{Tree, spinner};
+use scenario::line::Listed;
 use std::process::ExitCode;
 
 /// Runs the command.
@@ -48,14 +49,22 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, mutant: &Mutant| {
-        let run = |suites: &[Suite]| match arguments.full {
-            true => attempt::run(suites, seeds, limits),
-            false => attempt::run_until(suites, seeds, limits, |findings| {
-                is_caught_as_expected(mutant, findings)
-            }),
+        let mut luck = None;
+        let run = |suites: &[Suite]| {
+            let attempt = match arguments.full {
+                true => attempt::run(suites, seeds, limits)?,
+                false => attempt::run_until(suites, seeds, limits, |findings| {
+                    is_caught_as_expected(mutant, findings)
+                })?,
+            };
+            let is_caught = !costs::by_part(&bench.tests, &attempt.findings).is_empty();
+            if let Some(sets) = arguments.seed_sets.filter(|_| is_caught) {
+                luck = Some(luck::check(suites, &attempt.findings, sets.get(), seeds, limits)?);
+            }
+            Ok(attempt)
         };
-        bench::attempt(bench.build_change(job, mutant.change())?, run)
-            .map(|trial| result_line(mutant, trial))
+        let trial = bench::attempt(bench.build_change(job, mutant.change())?, run)?;
+        Ok(MutantLine { luck, ..result_line(mutant, &bench.tests, trial) })
     };
     let mut lines = Vec::new();
     parallel::for_each(
@@ -104,16 +113,17 @@ fn is_caught_as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
     mutant.expect.iter().any(|expected| findings.iter().any(|finding| finding.matches(expected)))
 }
 
-/// Combines the findings into a result.
-pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
+/// Combines the findings into a result. `tests` are all scenarios of the mutant's package.
+pub fn result_line(mutant: &Mutant, tests: &[Listed], trial: TrialResult) -> MutantLine {
     let TrialResult {
         attempt: Attempt { mut findings, skipped, .. },
         compiler_output,
         build_ms,
         run_ms,
     } = trial;
-    let seeds =
-        findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
+    let costs = costs::by_part(tests, &findings);
+    let kills = findings.iter().filter(|finding| finding.kills() && !costs.is_empty());
+    let seeds = kills.map(|finding| finding.seeds).min();
     let verdict = match (&compiler_output, seeds, &findings[..]) {
         (Some(_), ..) => MutantVerdict::NotBuilt,
         (None, Some(_), _) => MutantVerdict::Killed,
@@ -139,6 +149,8 @@ pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
         as_expected,
         equivalent: mutant.equivalent.is_some(),
         findings,
+        costs,
+        luck: None,
         skipped,
         compiler_output,
         build_ms,

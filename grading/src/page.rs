@@ -10,6 +10,7 @@ use crate::corpus::DEFAULT_PACKAGE;
 use crate::costs;
 use crate::generated::summary::Summary;
 use crate::json_lines::{MutantVerdict, VariantVerdict};
+use crate::luck;
 use crate::results::{self, Batch, MutantResult, Results, ResultsByPackage, VariantResult};
 use indicatif::HumanCount;
 use labs::error::CliError;
@@ -99,7 +100,7 @@ const INTRODUCTION: &str = "\
 
 Tests must catch bugs and accept correct code. To measure both, they run against bugs that are planted in the reference solution one
 at a time (`grading/mutants`), against correct alternatives (`grading/variants`), and against the reference itself with many seeds. The
-planted bugs and the alternatives are model-written, mostly by models that knew the tests.
+planted bugs and the alternatives are model-written, mostly by models that knew the tests. A bug counts as caught if it costs points.
 
 `cargo kit page` generates this page from `grading/results`. The results apply to the commits listed here; the code may be newer.
 
@@ -112,12 +113,13 @@ const COMMANDS_SECTION: &str = "
 |---|---|
 | which scenarios catch a bug | `cargo kit mutants --only 15` |
 | what every bug costs, and which rules catch them | `cargo kit page --package raft` |
+| whether a bug costs points with other seeds | `cargo kit mutants --only 15 --seed-sets 10` |
 | the report that a student would read | `cargo kit reports --only 15` |
 | what [the adversary](ADVERSARY.md) catches alone | `cargo kit mutants --scenario adversary` |
 | a correct alternative pass | `cargo kit variants --only small-chunks --seeds 10` |
 | the reference pass | `cargo labs soak lab2a --seeds 100` |
 | which tests catch each small mutation | `cargo kit generated --only lab2a` |
-| this page with new results | `cargo kit mutants --full --format json > target/mutants.jsonl`, then `cargo kit page --matrix target/mutants.jsonl` |
+| this page with new results | `cargo kit mutants --seed-sets 10 --format json > target/mutants.jsonl`, then `cargo kit page --matrix target/mutants.jsonl` |
 ";
 
 /// No command measures this, so it is not in the results.
@@ -161,9 +163,10 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
     page.push_str(&unmeasured_note(all_results, files));
     page.push_str(&generated.section());
     page.push_str(REPORTS_SECTION);
-    page.push_str(&costs::section(
-        all_results.values().flat_map(|results| flatten_batches(&results.mutants)),
-    ));
+    let mutants: Vec<&MutantResult> =
+        all_results.values().flat_map(|results| flatten_batches(&results.mutants)).collect();
+    page.push_str(&costs::section(mutants.iter().copied()));
+    page.push_str(&luck::section(&mutants, WIDTH));
     for (package, results) in packages {
         let _ = write!(page, "\n{}", summary(package, results));
     }
@@ -241,15 +244,17 @@ fn part(scenario: &str) -> &str {
 fn count_found(results: &Results) -> (usize, usize) {
     let mutants = flatten_batches(&results.mutants);
     let bugs = mutants.iter().filter(|mutant| mutant.equivalent.is_none());
-    let killed = bugs.clone().filter(|mutant| mutant.verdict == MutantVerdict::Killed);
+    let killed = bugs.clone().filter(|mutant| mutant.is_caught());
     (killed.count(), bugs.count())
 }
 
 /// Returns how many bugs are caught.
 fn bugs_section(results: &Results) -> String {
     let (caught, total) = count_found(results);
-    let first_seed_kills =
-        flatten_batches(&results.mutants).iter().filter(|mutant| mutant.seeds == Some(1)).count();
+    let first_seed_kills = flatten_batches(&results.mutants)
+        .iter()
+        .filter(|mutant| mutant.is_caught() && mutant.seeds == Some(1))
+        .count();
     format!(
         "The tests catch {caught} of {total} planted bugs, {first_seed_kills} of them with the \
          first seed. {}\n",
@@ -303,6 +308,9 @@ fn survivors(results: &Results) -> String {
             }
             (MutantVerdict::Killed, Some(_)) => {
                 "**It is declared equivalent, but it is not.**".to_owned()
+            }
+            (MutantVerdict::Killed, None) if !mutant.is_caught() => {
+                "**A test fails, but it costs no points.**".to_owned()
             }
             (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
             (MutantVerdict::Killed, None) => {

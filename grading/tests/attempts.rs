@@ -3,7 +3,8 @@
 
 use anyhow::bail;
 use grading::attempt::{self, Attempt, Limits};
-use grading::json_lines::{Finding, Observation, SkippedRuns};
+use grading::json_lines::{Finding, Luck, Observation, SkippedRuns};
+use grading::luck;
 use labs::run::Suite;
 use labs::targets::Binary;
 use scenario::{Ending, Expectation, Run, Scenario};
@@ -22,6 +23,7 @@ fn main() -> ExitCode {
             sufficient_findings_skip_the_remaining_runs,
         ),
         test("the_total_time_limit_applies", the_total_time_limit_applies),
+        test("every_set_of_seeds_must_catch_a_mutant", every_set_of_seeds_must_catch_a_mutant),
     ];
     let is_scenario_program = std::env::args().nth(1).is_some_and(|first| first == "--raftlab");
     scenario::main(&if is_scenario_program { scenarios() } else { vec![] }, tests)
@@ -52,7 +54,7 @@ fn scenarios() -> Vec<Scenario> {
             run(seed, Ending::Completed)
         }),
         make_scenario("lab2a_03_fails", |seed| {
-            run(seed, if seed < 3 { Ending::Completed } else { unmet_ending() })
+            run(seed, if seed < 3 || seed / 5 == 4 { Ending::Completed } else { unmet_ending() })
         }),
         make_scenario("lab2a_04_hangs", |seed| {
             if seed == 1 {
@@ -185,5 +187,27 @@ fn sufficient_findings_skip_the_remaining_runs() -> anyhow::Result<()> {
         "this scenario fails with the fourth seed"
     );
     assert_eq!(run_until("missing"), complete_attempt);
+    Ok(())
+}
+
+/// `lab2a_03_fails` passes the seeds 0 to 2 and 20 to 24.
+fn every_set_of_seeds_must_catch_a_mutant() -> anyhow::Result<()> {
+    let check = |names: &[&str], first_set: u64, sets: u64| {
+        let mut suite = suite();
+        suite.scenarios.retain(|scenario| names.contains(&&scenario.name[6..8]));
+        let (suites, limits) = ([suite], Limits::new(5, 1));
+        let first = attempt::run_until(&suites, first_set, limits, |found| !found.is_empty());
+        let findings = first.expect("the program can be started").findings;
+        luck::check(&suites, &findings, sets, 5, limits).expect("the program can be started")
+    };
+    let seedless = Luck::Seedless("lab2a_05_script".to_owned());
+    assert_eq!(check(&["01", "03"], 5, 4), Luck::EverySet { sets: 4, seeds: 5 });
+    assert_eq!(
+        check(&["01", "03"], 5, 10),
+        Luck::Missed { first: 20, last: 24, loses_data: false }
+    );
+    assert_eq!(check(&["01", "03", "05"], 5, 10), seedless);
+    // A scenario that the first set skipped or passed gets its turn.
+    assert_eq!(check(&["01", "03"], 1, 4), Luck::EverySet { sets: 4, seeds: 5 });
     Ok(())
 }

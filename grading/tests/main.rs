@@ -17,7 +17,7 @@ use grading::corpus::Mutant;
 use grading::edit::Edit;
 use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation};
 use labs::files::Files;
-use scenario::line::{Cause, CauseKind};
+use scenario::line::{Cause, CauseKind, Listed};
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -92,8 +92,25 @@ fn expectation_finding(scenario: &str, seeds: u64) -> Finding {
     }
 }
 
+/// Returns the scenarios of [`header`].
+fn listed_tests() -> Vec<Listed> {
+    let Header { scenarios, points, .. } = header();
+    let listed = |name: String| Listed {
+        part: name[..5].to_owned(),
+        points: points.get(&name).copied().unwrap_or(0),
+        name,
+        sentence: String::new(),
+        source: String::new(),
+        rules: Vec::new(),
+        seeded: true,
+    };
+    scenarios.into_iter().map(listed).collect()
+}
+
 fn line(id: &str, verdict: MutantVerdict, findings: Vec<Finding>) -> MutantLine {
     MutantLine {
+        costs: grading::costs::by_part(&listed_tests(), &findings),
+        luck: None,
         id: id.to_owned(),
         package: "raft".to_owned(),
         verdict,

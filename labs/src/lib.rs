@@ -23,6 +23,7 @@ mod layout;
 pub mod many_seeds;
 pub mod new;
 pub mod play;
+pub mod points;
 pub mod progress;
 pub mod replay;
 pub mod run;

@@ -87,12 +87,14 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
             .iter()
             .filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
         {
-            let failed_seed = row.failures().next().map(|run| run.seed);
+            let failure = row.failures().next();
             let has_enough_runs = !row.scenario.seeded || row.runs.len() as u64 >= SEEDS;
-            if failed_seed.is_some() || has_enough_runs && !row.runs.is_empty() {
+            if failure.is_some() || has_enough_runs && !row.runs.is_empty() {
                 let last = LastResult {
                     scenario: row.scenario.name.clone(),
-                    failed: failed_seed,
+                    failed: failure.map(|run| run.seed),
+                    cause: failure.and_then(|run| run.cause.clone()),
+                    key: failure.and_then(|run| run.key.clone()),
                     built_ms,
                 };
                 // Ignore errors: the result has already been printed.

@@ -8,6 +8,7 @@ mod explore;
 mod fingerprint;
 mod forbidden;
 mod hint;
+mod points;
 mod progress;
 mod signatures;
 mod suggest;

@@ -9,7 +9,7 @@ use grader::cli::{Cli, Command};
 use grader::commands::regrade::Regrade;
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{
-    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab,
+    GradingConditions, PartResult, Scoring, Seeds, Status, Student, Test, TestResult, lab,
 };
 use grader::grades::store::Store;
 use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
@@ -35,6 +35,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         seeds: Seeds { first: 0, count: 10, secret: false },
         solved: None,
         setup: String::new(),
+        scoring: Scoring::Deductions,
     };
     let tests = [test("lab2a_01_first", 10.0), test("lab2a_02_second", 2.5)];
     let to_result = |(test, status): (&Test, Status)| match status {
@@ -86,10 +87,10 @@ fn data_loss_halves_the_points_of_one_part() {
     alice.set_ceilings(None);
     assert_eq!(points_of(&alice), [6.25, 10.0, 10.0]);
     assert_eq!(alice.points("lab2").points, 26.25);
-    // A second bug in a later part, and a course that sets its own cap.
+    // A second bug in the same lab, and a course that sets its own cap.
     let mut bob = failing_student([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
     bob.set_ceilings(Some(0.2));
-    assert_eq!(points_of(&bob), [10.0, 2.5, 2.5]);
+    assert_eq!(points_of(&bob), [10.0, 2.5, 10.0]);
     bob.set_ceilings(Some(1.0));
     assert_eq!((points_of(&bob), bob.is_limited()), ([10.0; 3], false));
 }

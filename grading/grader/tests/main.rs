@@ -1,6 +1,7 @@
 //! Tests of the grader: a single program with one module per topic.
 
 mod deadlines;
+mod deductions;
 mod delivery;
 mod grades;
 mod intake;

@@ -23,7 +23,6 @@ pub fn lines(
     // Checking the edits takes a second, and a file usually has results of only one kind.
     let (mut mutants, mut variants) = (Vec::new(), Vec::new());
     let mut origins = BTreeMap::new();
-    let mut points = BTreeMap::new();
     for (number, line) in (1..).zip(read(file)?.lines()) {
         let format_error = |reason: &str| {
             wrong_format_error(
@@ -49,7 +48,6 @@ pub fn lines(
                 let origin =
                     Origin::new(&course.workspace.root, header.command, header.commit.as_deref());
                 origins.insert(header.package, origin);
-                points.extend(header.points);
             }
             Line::Mutant(line) => {
                 if mutants.is_empty() {
@@ -60,8 +58,7 @@ pub fn lines(
                     .find(|mutant| mutant.id == line.id)
                     .ok_or_else(|| unknown_id_error(&line.id))?;
                 let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
-                let result = MutantResult::new(&line, mutant).with_costs(&line, &points);
-                replace(results, origin(&line.package)?, result);
+                replace(results, origin(&line.package)?, MutantResult::new(&line, mutant));
             }
             Line::Variant(line) => {
                 if variants.is_empty() {

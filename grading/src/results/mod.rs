@@ -9,7 +9,7 @@
 pub mod import;
 
 use crate::corpus::{MUTANTS_DIR, Mutant, VARIANTS_DIR, Variant};
-use crate::json_lines::{Finding, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
+use crate::json_lines::{Finding, Luck, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
 use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
@@ -72,7 +72,7 @@ impl Origin {
 }
 
 /// The result for a mutant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MutantResult {
     /// Its id.
     pub id: String,
@@ -99,7 +99,10 @@ pub struct MutantResult {
     pub unexpected: bool,
     /// The points that it costs in each part. More seeds may reveal more failures.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub costs: BTreeMap<String, u32>,
+    pub costs: BTreeMap<String, f64>,
+    /// Whether it costs points with other seeds too, if that was checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub luck: Option<Luck>,
 }
 
 impl MutantResult {
@@ -117,18 +120,14 @@ impl MutantResult {
             scenarios: failures.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
-            costs: BTreeMap::new(),
+            costs: line.costs.clone(),
+            luck: line.luck.clone(),
         }
     }
 
-    /// Adds the points that the mutant costs, given the points of each scenario.
-    pub fn with_costs(mut self, line: &MutantLine, points: &BTreeMap<String, u32>) -> MutantResult {
-        for Finding { scenario, .. } in line.findings.iter().filter(|finding| finding.kills()) {
-            if let Some((points, (part, _))) = points.get(scenario).zip(scenario.split_once('_')) {
-                *self.costs.entry(part.to_owned()).or_default() += points;
-            }
-        }
-        self
+    /// Returns whether it costs points.
+    pub fn is_caught(&self) -> bool {
+        self.verdict == MutantVerdict::Killed && self.costs.values().any(|cost| *cost > 0.0)
     }
 }
 

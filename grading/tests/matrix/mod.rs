@@ -1,6 +1,6 @@
 //! Tests the text rendering of a kill matrix, using made-up results.
 
-use crate::{expectation_finding, header, line, mutant, rule_finding};
+use crate::{expectation_finding, header, line, listed_tests, mutant, rule_finding};
 use grading::attempt::Attempt;
 use grading::bench::TrialResult;
 use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation, SkippedRuns};
@@ -89,7 +89,7 @@ fn a_wide_matrix_is_split_between_parts() {
 #[test]
 fn findings_determine_the_verdict() {
     let verdict_of = |expect: &[&str], findings| {
-        let line = mutants::result_line(&mutant("01-x", expect), trial(findings));
+        let line = mutants::result_line(&mutant("01-x", expect), &listed_tests(), trial(findings));
         (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
@@ -140,15 +140,32 @@ fn findings_determine_the_verdict() {
         new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
     assert_eq!(
         verdict_of(&["lab2a_01_first_leader"], vec![crash_finding]),
-        (Killed, Some(1), true, true)
+        (NotJudged, None, true, false),
+        "the grader does not grade a crash"
     );
+}
+
+#[test]
+fn costs_are_counted_as_the_grader_does() {
+    let costs = |scenario: &str, loses_data| {
+        let mut finding = rule_finding(scenario, 1, "E3");
+        if let Observation::Failed(cause) = &mut finding.observation {
+            cause.loses_data = loses_data;
+        }
+        let line =
+            mutants::result_line(&mutant("01-x", &["E3"]), &listed_tests(), trial(vec![finding]));
+        Vec::from_iter(line.costs.into_values())
+    };
+    assert_eq!(costs("lab2b_05_figure8", false), [5.0]);
+    assert_eq!(costs("lab2b_01_agree", false), [1.0], "it has no points");
+    assert_eq!(costs("lab2b_01_agree", true), [2.5], "the part is capped");
 }
 
 #[test]
 fn a_compile_error_is_not_a_kill() {
     let broken_trial =
         TrialResult { compiler_output: Some("error: no such field".to_owned()), ..trial(vec![]) };
-    let line = mutants::result_line(&mutant("01-x", &["E3"]), broken_trial);
+    let line = mutants::result_line(&mutant("01-x", &["E3"]), &listed_tests(), broken_trial);
     assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
     let text = matrix::render_text(&[header()], &[mutant("01-x", &["E3"])], &[line]);
     assert!(

@@ -3,7 +3,9 @@
 use crate::{expectation_finding, files, header, line, root, rule_finding};
 use grading::bench::Course;
 use grading::generated::summary::Summary;
-use grading::json_lines::{Header, Line, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
+use grading::json_lines::{
+    Header, Line, Luck, MutantLine, MutantVerdict, VariantLine, VariantVerdict,
+};
 use grading::page;
 use grading::results::{self, Results, ResultsByPackage, import};
 use std::path::PathBuf;
@@ -251,4 +253,24 @@ fn a_bug_costs_the_points_of_the_failed_tests() {
         "{full_page}"
     );
     assert!(!render_page(survived).contains("What a bug costs"));
+}
+
+#[test]
+fn bugs_that_are_free_or_depend_on_luck_are_listed() {
+    let [killed, _] = mutants();
+    let luck = Some(Luck::Missed { first: 30, last: 39, loses_data: true });
+    let lucky = MutantLine { luck, ..killed.clone() };
+    assert!(!lucky.is_ok());
+    let free = MutantLine { id: "02-longer-log-wins".to_owned(), costs: [].into(), ..killed };
+    let lines = [Line::Matrix(header()), Line::Mutant(lucky), Line::Mutant(free)];
+    let results = with_lines(ResultsByPackage::new(), lines);
+    let text = page::render(&results, &Summary::default(), &files());
+    for part in [
+        "1 of 2 planted bugs",
+        "**A test fails, but it costs no points.**",
+        "luck decides for 1.",
+        "**It costs no points with seeds 30 to 39, although it can lose acknowledged data.**",
+    ] {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
 }

@@ -7,6 +7,7 @@
 //! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it
 //! failed with any seed.
 
+use crate::line::Cause;
 use labrpc::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -27,6 +28,12 @@ pub struct LastResult {
     pub scenario: String,
     /// The first seed that failed. `None` if all passed.
     pub failed: Option<u64>,
+    /// Why that seed failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+    /// See [`RunLine::key`](crate::line::RunLine::key).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
     /// When the test program was built, in milliseconds since the Unix epoch. Later changes to the
     /// code were not tested.
     pub built_ms: u64,

@@ -130,7 +130,7 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<Fai
         let judged_run = supervisor::track_test(scenario.name, Some(seed), run);
         write_hash(scenario, seed, &judged_run)?;
         if judged_run.verdict != RunVerdict::Pass {
-            save_result(scenario, Some(seed));
+            save_result(scenario, Some((seed, &judged_run)));
             return Ok(Some(FailedTest::new(scenario, seed, judged_run)));
         }
     }
@@ -141,9 +141,15 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<Fai
 }
 
 /// Saves the scenario's result for `cargo labs progress`.
-fn save_result(scenario: &Scenario, failed_seed: Option<u64>) {
+fn save_result(scenario: &Scenario, failure: Option<(u64, &JudgedRun)>) {
     let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
-    let last = LastResult { scenario: scenario.name.to_owned(), failed: failed_seed, built_ms };
+    let last = LastResult {
+        scenario: scenario.name.to_owned(),
+        failed: failure.map(|(seed, _)| seed),
+        cause: failure.and_then(|(_, run)| run.cause.clone()),
+        key: failure.and_then(|(_, run)| run.key.clone()),
+        built_ms,
+    };
     // The test result stands even if it cannot be saved.
     let _ = last.save(&trace_file::directory());
 }

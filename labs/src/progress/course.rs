@@ -8,10 +8,11 @@ use super::stubs::{self, Location};
 use crate::error::CliError;
 use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
+use crate::points::{self, Status, TestResult};
 use crate::student_files::{self, Part, StudentFiles};
 use crate::targets::{self, Workspace, built};
 use scenario::last_result::{LastResult, built_ms};
-use scenario::line::Listed;
+use scenario::line::{Cause, CauseKind, Listed};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -31,7 +32,7 @@ pub struct PartProgress {
     pub is_provided: bool,
     /// The functions to write, in the recommended order.
     pub functions: Vec<Function>,
-    /// The scored tests.
+    /// Its tests.
     pub tests: Vec<Test>,
 }
 
@@ -46,7 +47,7 @@ pub struct Function {
     pub is_implemented: bool,
 }
 
-/// A scored test.
+/// A test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Test {
     /// Its name.
@@ -57,6 +58,8 @@ pub struct Test {
     pub points: Option<u32>,
     /// The last result.
     pub result: Outcome,
+    /// The cause of the last failure and its key, if known.
+    pub cause: Option<(Cause, Option<String>)>,
     /// Whether the tested code was edited after the last result.
     pub is_stale: bool,
 }
@@ -101,10 +104,40 @@ impl PartProgress {
         self.tests.iter().filter(|test| matches!(test.result, Outcome::Failed(_)))
     }
 
-    /// Returns the points earned and the points possible; `None` before the first build.
-    pub fn points(&self) -> Option<(u32, u32)> {
-        let total = self.tests.iter().map(|test| test.points).sum::<Option<u32>>()?;
-        Some((self.passed().filter_map(|test| test.points).sum(), total))
+    /// Returns the last results as the grader would record them; `None` before the first build. A
+    /// test that has not run earns and deducts nothing.
+    pub fn results(&self) -> Option<Vec<TestResult>> {
+        let result_of = |test: &Test| {
+            let graded = points::Test {
+                name: test.name.clone(),
+                part: self.lab.clone(),
+                points: f64::from(test.points?),
+                description: String::new(),
+            };
+            Some(match (test.result, &test.cause) {
+                (Outcome::Passed, _) => TestResult::passed(&graded),
+                (Outcome::Unknown, _) => TestResult::not_run(&graded, ""),
+                (Outcome::Failed(_), None) => TestResult::not_passed(&graded, Status::Failed, ""),
+                (Outcome::Failed(_), Some((cause, key))) => {
+                    TestResult::from_cause(&graded, cause, key.clone())
+                }
+            })
+        };
+        self.tests.iter().map(result_of).collect()
+    }
+
+    /// Leaves out the tests without points that wait for another part's stub. They cost nothing,
+    /// and nothing in this part can make them pass.
+    #[must_use]
+    pub fn without_blocked_tests(mut self) -> PartProgress {
+        let is_blocked = |test: &Test| {
+            let kind = test.cause.as_ref().map(|(cause, _)| cause.kind);
+            test.points == Some(0) && kind == Some(CauseKind::NotImplemented)
+        };
+        if self.stubs().next().is_none() {
+            self.tests.retain(|test| test.is_stale || !is_blocked(test));
+        }
+        self
     }
 
     /// Forgets passes that must belong to other code, for example to the solution in a shared build
@@ -170,7 +203,7 @@ impl Course {
                 functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
             };
-            Ok(progress.without_impossible_results())
+            Ok(progress.without_impossible_results().without_blocked_tests())
         });
         Ok(Course { parts: parts.collect::<Result<_, CliError>>()? })
     }
@@ -277,16 +310,15 @@ fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<
     names.iter().map(to_function).collect()
 }
 
-/// Returns the scored tests of a part. Before the first build, their names come from the hints.
+/// Returns the tests of a part. Before the first build, their names come from the hints.
 fn tests(
     part: &Part,
     hints: &PartHints,
     scenarios: &BTreeMap<String, (Listed, u64)>,
     last: &BTreeMap<String, LastResult>,
 ) -> Vec<Test> {
-    let scored_scenarios =
-        scenarios.values().filter(|(listed, _)| listed.part == part.lab && listed.points > 0);
-    let mut names: Vec<&String> = scored_scenarios.map(|(listed, _)| &listed.name).collect();
+    let in_part = scenarios.values().filter(|(listed, _)| listed.part == part.lab);
+    let mut names: Vec<&String> = in_part.map(|(listed, _)| &listed.name).collect();
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
@@ -304,6 +336,7 @@ fn tests(
                 Some(LastResult { failed: None, .. }) => Outcome::Passed,
                 Some(LastResult { failed: Some(seed), .. }) => Outcome::Failed(*seed),
             },
+            cause: last.and_then(|last| Some((last.cause.clone()?, last.key.clone()))),
             is_stale: last.is_some_and(|last| modified_ms > last.built_ms),
         }
     };

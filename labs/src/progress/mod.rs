@@ -13,9 +13,11 @@ pub use stubs::{Location, is_stub, locate, marked_functions};
 use crate::cli::ProgressArguments;
 use crate::error::CliError;
 use crate::layout::paragraph;
+use crate::points::{self, Points, ScoredPart};
 use crate::run;
 use crate::targets::Workspace;
 use raftlab_table::{LEFT, RIGHT};
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 /// The column where lists start.
@@ -58,31 +60,38 @@ pub fn render(course: &Course) -> String {
 
 fn table(course: &Course) -> String {
     let mut rows = vec![["part", "functions written", "tests passed", "points"].map(str::to_owned)];
-    // Points earned and points possible across all parts.
-    let mut sum = Some((0, 0));
+    let results: Vec<_> = course.parts.iter().map(PartProgress::results).collect();
+    let known = course.parts.iter().zip(&results);
+    let scored =
+        points::score(known.filter_map(|(part, results)| Some((&*part.lab, results.as_deref()?))));
+
     for part in &course.parts {
         let implemented_count = part.functions.len() - part.stubs().count();
         let functions = format!("{implemented_count} of {}", part.functions.len());
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
-        let points = part.points();
-        sum = sum.zip(points).map(|((earned_points, max_points), (part_earned, part_max))| {
-            (earned_points + part_earned, max_points + part_max)
-        });
-        let points = points.map_or("unknown".to_owned(), |(earned_points, maximum)| {
-            format!("{earned_points} of {maximum}")
-        });
+        let score = scored.iter().find(|score| score.name == part.lab);
+        let points = score.map_or("unknown".to_owned(), |score| describe_points(score.points()));
         rows.push([part.lab.clone(), functions, tests, points]);
     }
 
-    let mut note = "";
-    if let Some((earned_points, maximum)) = sum {
-        rows.push(["all", "", "", &format!("{earned_points} of {maximum}")].map(str::to_owned));
+    let mut note = String::new();
+    for message in scored.iter().flat_map(|part| part.explanations(&BTreeSet::new())) {
+        note.push_str(&format!("\n{}\n", paragraph(&message, "", "")));
+    }
+    if scored.len() == course.parts.len() {
+        let sum = describe_points(scored.iter().map(ScoredPart::points).sum());
+        rows.push(["all", "", "", &sum].map(str::to_owned));
     } else {
-        note =
+        note +=
             "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n";
     }
     let columns = [LEFT.at_least(6), RIGHT, RIGHT.at_least(17), RIGHT.at_least(12)];
-    raftlab_table::render(&columns, &rows) + note
+    raftlab_table::render(&columns, &rows) + &note
+}
+
+/// Formats a score for a table: `5 of 25`.
+pub(crate) fn describe_points(points: Points) -> String {
+    format!("{} of {}", points.format_short(), points::format_points(points.max))
 }
 
 fn describe_part(out: &mut String, part: &PartProgress) {

@@ -4,6 +4,7 @@ use labs::progress::{
     Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions,
     render,
 };
+use scenario::line::{Cause, CauseKind};
 
 const FILE: &str = r#"
 impl Core {
@@ -52,6 +53,7 @@ fn part(lab: &str, implemented: usize, functions: usize, results: &[Outcome]) ->
         description: None,
         points: Some(5),
         result: *result,
+        cause: None,
         is_stale: *result != Outcome::Unknown,
     };
     let tests = results.iter().enumerate().map(make_test).collect();
@@ -72,12 +74,14 @@ fn next(parts: &[PartProgress]) -> String {
 fn stubs_earn_no_points_from_stale_results() {
     use Outcome::{Failed, Passed};
     let earned_points = |written, results: &[Outcome]| {
-        part("lab2a", written, 3, results).without_impossible_results().points()
+        let results = part("lab2a", written, 3, results).without_impossible_results().results();
+        let passed = results?.into_iter().map(|result| (result.score(), result.worth));
+        passed.reduce(|sum, next| (sum.0 + next.0, sum.1 + next.1))
     };
-    assert_eq!(earned_points(0, &[Passed, Failed(0)]), Some((0, 10)));
-    assert_eq!(earned_points(2, &[Passed, Passed]), Some((0, 10)));
-    assert_eq!(earned_points(2, &[Passed, Failed(0)]), Some((5, 10)));
-    assert_eq!(earned_points(3, &[Passed, Passed]), Some((10, 10)));
+    assert_eq!(earned_points(0, &[Passed, Failed(0)]), Some((0.0, 10.0)));
+    assert_eq!(earned_points(2, &[Passed, Passed]), Some((0.0, 10.0)));
+    assert_eq!(earned_points(2, &[Passed, Failed(0)]), Some((5.0, 10.0)));
+    assert_eq!(earned_points(3, &[Passed, Passed]), Some((10.0, 10.0)));
 }
 
 #[test]
@@ -159,4 +163,35 @@ fn unknown_points_are_reported_as_unknown() {
         "{report}"
     );
     assert!(report.contains("`cargo labs run`") && !report.contains("\nall "), "{report}");
+}
+
+#[test]
+fn the_points_include_deductions_and_the_cap() {
+    use Outcome::{Failed, Passed, Unknown};
+    let with_last_test = |lab, result, kind, loses_data| {
+        let mut part = part(lab, 1, 1, &[Passed, Passed, result]);
+        let cause = Cause { kind, rule: None, sentence: String::new(), loses_data };
+        let test = &mut part.tests[2];
+        (test.points, test.is_stale) = (Some(0), false);
+        test.cause = (result != Unknown).then_some((cause, None));
+        part.without_blocked_tests()
+    };
+    let parts = vec![
+        with_last_test("lab2a", Failed(0), CauseKind::Expectation, false),
+        with_last_test("lab2b", Failed(0), CauseKind::Rule, true),
+        with_last_test("lab2c", Unknown, CauseKind::Rule, false),
+        with_last_test("lab4a", Failed(0), CauseKind::NotImplemented, false),
+    ];
+    let report = render(&Course { parts }).split_whitespace().collect::<Vec<_>>().join(" ");
+    for expected in [
+        "lab2a 1 of 1 2 of 3 9 of 10",
+        "lab2b 1 of 1 2 of 3 5 of 10",
+        "lab2c 1 of 1 2 of 3 10 of 10",
+        "lab4a 1 of 1 2 of 2 10 of 10",
+        "all 34 of 40",
+        "lab2a has a deduction of 1 point",
+        "lab2b is limited to 5 of its 10 points",
+    ] {
+        assert!(report.contains(expected), "{expected}\n{report}");
+    }
 }

@@ -5,7 +5,6 @@
 
 use crate::cli::DiffArguments;
 use crate::delivery::text;
-use crate::grades::ceiling;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{PartResult, Status, TestResult, format_points};
 use crate::grades::store::Store;
@@ -136,7 +135,7 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let _ = writeln!(reasons, "      {name} was not graded before");
             continue;
         };
-        if differs(part.points().points, previous.points().points) {
+        if differs(after.student.points(name).points, before.student.points(name).points) {
             reasons.push_str(&condition_changes(previous, part));
         }
         for result in &part.results {
@@ -148,10 +147,9 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
         for removed in previous.results.iter().filter(|earlier| !still_exists(earlier)) {
             let _ = writeln!(reasons, "      {}: this test no longer exists", removed.test);
         }
-        let [old, new] = [previous, part]
-            .map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
+        let [old, new] = [previous, part].map(|part| part.scored(name).ceiling_message());
         if old != new {
-            let text = new.flatten().unwrap_or_else(|| format!("{name} is no longer limited."));
+            let text = new.unwrap_or_else(|| format!("{name} is no longer limited."));
             let _ = writeln!(reasons, "      {text}");
         }
     }
@@ -230,6 +228,11 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
             "now worth {} points, previously {}",
             format_points(after.worth),
             format_points(before.worth)
+        )),
+        Some(before) if differs(before.score(), after.score()) => format_line(format!(
+            "now deducts {}, previously {}",
+            labs::points::count_points(after.deduction),
+            format_points(before.deduction)
         )),
         Some(_) => None,
     }

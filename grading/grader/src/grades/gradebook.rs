@@ -9,7 +9,7 @@ use crate::grades::decisions::Decisions;
 use crate::grades::late_days::{self, LateDays};
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
-use crate::grades::record::{Points, Status, Student, format_points, lab};
+use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab};
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
@@ -255,7 +255,7 @@ impl Row {
         if self.member.submission.is_none() {
             remarks.push("Nothing was submitted.".to_owned());
         }
-        remarks.extend(self.student.ceiling_messages(&BTreeSet::new()));
+        remarks.extend(self.student.score_messages(&BTreeSet::new()));
         remarks.extend(self.policy_remarks());
         remarks
     }
@@ -292,17 +292,20 @@ impl Row {
 
     /// Returns whether any result still needs review.
     pub fn needs_review(&self) -> bool {
-        self.student
-            .results()
-            .any(|result| result.status == Status::NotGraded && result.worth > 0.0)
+        self.student.results().any(|result| result.status == Status::NotGraded && result.counts())
     }
 }
 
 impl Student {
-    /// Gives the tests their points and the parts their ceilings.
+    /// Gives the tests their points and deductions, and the parts their ceilings.
     pub(crate) fn apply_rubric(&mut self, rubric: &Rubric) {
-        for result in self.parts.values_mut().flat_map(|part| &mut part.results) {
-            result.worth = rubric.points.get(&result.test).copied().unwrap_or(result.worth);
+        for part in self.parts.values_mut() {
+            for result in &mut part.results {
+                rubric.apply(result);
+                if part.conditions.scoring == Scoring::Original {
+                    result.deduction = 0.0;
+                }
+            }
         }
         self.set_ceilings(rubric.data_loss);
     }
@@ -312,38 +315,5 @@ impl Adjustment {
     /// Formats the points with their sign.
     pub(crate) fn signed_points(&self) -> String {
         format!("{}{}", if self.points < 0.0 { "" } else { "+" }, format_points(self.points))
-    }
-}
-
-impl Points {
-    /// Returns whether the student has no graded results yet.
-    pub fn is_ungraded(&self) -> bool {
-        self.ungraded > 0.0 && self.ungraded >= self.max && self.points == 0.0
-    }
-
-    /// Returns the points for a table cell, with `?` for points that are not graded yet.
-    pub fn format_short(&self) -> String {
-        match self.ungraded {
-            0.0 => format_points(self.points),
-            _ if self.is_ungraded() => "?".to_owned(),
-            _ => format!("{}?", format_points(self.points)),
-        }
-    }
-
-    /// Returns the points in human-readable form. No number is shown until something has been
-    /// graded.
-    pub fn format_long(&self) -> String {
-        match self.ungraded {
-            0.0 => format!("{} of {}", format_points(self.points), format_points(self.max)),
-            _ if self.is_ungraded() => {
-                format!("not graded yet (out of {})", format_points(self.max))
-            }
-            ungraded => format!(
-                "{} of {}; {} points are not graded yet",
-                format_points(self.points),
-                format_points(self.max),
-                format_points(ungraded)
-            ),
-        }
     }
 }

@@ -1,11 +1,10 @@
 //! Turns test results into grades, and stores them.
 //!
-//! `record` defines the results and `store` their files. `gradebook` combines them with caps, each
+//! `record` defines the results and `store` their files. `gradebook` combines them with the rubric, each
 //! `member`'s `attempts`, late days and adjustments, and `summary` and `spreadsheet` write the
 //! outcome.
 
 pub mod attempts;
-pub(crate) mod ceiling;
 pub mod choices;
 pub mod decisions;
 pub mod gradebook;

@@ -3,9 +3,10 @@
 //! Other programs may read these formats: existing fields keep their names and meanings, and new
 //! fields may be added. Readers should ignore unknown fields.
 
+use labs::points::{self, ScoredPart};
+pub use labs::points::{Ceiling, Points, Scoring, Status, Test, TestResult, format_points, lab};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 /// The format version. It is incremented only if a reader of the previous version would
 /// misinterpret the data.
@@ -29,6 +30,9 @@ pub struct GradingConditions {
     /// solution's code.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
+    /// The rules by which the results are scored.
+    #[serde(default)]
+    pub scoring: Scoring,
 }
 
 impl GradingConditions {
@@ -36,6 +40,7 @@ impl GradingConditions {
     pub(crate) fn difference(&self, other: &GradingConditions) -> Option<&'static str> {
         let differences = [
             (self.kit != other.kit, "kits"),
+            (self.scoring != other.scoring, "rules for counting points"),
             (self.seeds != other.seeds, "seeds"),
             (self.sandbox != other.sandbox, "sandboxes"),
             (self.solved != other.solved, "released solutions (--solved)"),
@@ -54,19 +59,6 @@ pub struct Seeds {
     /// Whether the seeds are secret until the grades are published.
     #[serde(default)]
     pub secret: bool,
-}
-
-/// A course test and its point value.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Test {
-    /// The name, for example `lab2b_05_figure8`.
-    pub name: String,
-    /// The part of the course, for example `lab2b`.
-    pub part: String,
-    /// The points for passing.
-    pub points: f64,
-    /// What the test checks.
-    pub description: String,
 }
 
 /// The results of a student's submissions.
@@ -96,133 +88,9 @@ pub struct PartResult {
     pub ceiling: Option<Ceiling>,
 }
 
-/// The score cap for a part whose code can lose acknowledged data.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Ceiling {
-    /// The maximum number of points.
-    pub points: f64,
-    /// The first test that revealed the bug.
-    pub test: String,
-}
-
-/// Reads the name of a test, which may have been renamed since it was stored.
-fn current_name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    Ok(scenario::current_name(&String::deserialize(deserializer)?).to_owned())
-}
-
-/// The result of one test.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct TestResult {
-    /// The name of the test.
-    #[serde(deserialize_with = "current_name")]
-    pub test: String,
-    /// The points for passing.
-    pub worth: f64,
-    /// The outcome used for the grade.
-    pub status: Status,
-    /// The failing seed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub seed: Option<u64>,
-    /// Why the test did not pass, in one sentence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
-    /// An identifier for the cause. It is the same for all failures with that cause, across all
-    /// students.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<String>,
-    /// The failure report that the student's own kit would print. `grades.json` omits it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub report: Option<String>,
-    /// Whether the test passed only after the student's Raft was replaced by the reference's.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub on_reference: bool,
-    /// Whether the failure reveals a bug that can make servers lose acknowledged data.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub loses_data: bool,
-    /// How long the runs took on this machine. It is never stored, because it differs between runs.
-    #[serde(skip)]
-    pub duration: Duration,
-}
-
-/// The outcome of a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Status {
-    /// The test passed with every seed.
-    Passed,
-    /// The student's code failed the test.
-    Failed,
-    /// The outcome is unknown: the kit or the machine is at fault, a platform limit was reached, or
-    /// the submission needs review.
-    NotGraded,
-}
-
-impl TestResult {
-    /// Creates the result of a test that passed.
-    pub fn passed(test: &Test) -> TestResult {
-        TestResult {
-            test: test.name.clone(),
-            worth: test.points,
-            status: Status::Passed,
-            seed: None,
-            reason: None,
-            cause: None,
-            report: None,
-            on_reference: false,
-            loses_data: false,
-            duration: Duration::ZERO,
-        }
-    }
-
-    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as
-    /// they were graded, with one process per server.
-    pub fn replay_command(&self) -> Option<String> {
-        let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        let option = if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) {
-            " --apart"
-        } else {
-            ""
-        };
-        Some(format!("cargo labs replay {} {seed}{option}", self.test))
-    }
-
-    /// Creates the result of a test that did not pass, with the reason.
-    pub fn not_passed(test: &Test, status: Status, reason: &str) -> TestResult {
-        TestResult { status, reason: Some(reason.to_owned()), ..TestResult::passed(test) }
-    }
-}
-
-/// Returns the lab to which a part belongs: `lab2` for `lab2b`.
-pub fn lab(part: &str) -> &str {
-    part.trim_end_matches(|last: char| last.is_ascii_lowercase())
-}
-
 /// Returns whether a part is selected by these `--part` options. Without any, all parts are.
 pub(crate) fn is_selected(part: &str, prefixes: &[String]) -> bool {
     prefixes.is_empty() || prefixes.iter().any(|prefix| part.starts_with(prefix))
-}
-
-/// The points for a lab or part.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Points {
-    /// The points earned from passed tests.
-    pub points: f64,
-    /// The points for ungraded tests, which need review.
-    #[serde(rename = "open")]
-    pub ungraded: f64,
-    /// The maximum possible points.
-    #[serde(rename = "most")]
-    pub max: f64,
-}
-
-impl std::iter::Sum for Points {
-    fn sum<I: Iterator<Item = Points>>(points: I) -> Points {
-        points.fold(Points::default(), |left, right| Points {
-            points: left.points + right.points,
-            ungraded: left.ungraded + right.ungraded,
-            max: left.max + right.max,
-        })
-    }
 }
 
 impl PartResult {
@@ -230,17 +98,9 @@ impl PartResult {
         self.results.iter().any(|result| result.status == Status::NotGraded)
     }
 
-    /// Returns this part's score, based on its test results and its ceiling.
-    pub fn points(&self) -> Points {
-        let points = self.results.iter().map(|result| Points {
-            points: if result.status == Status::Passed { result.worth } else { 0.0 },
-            ungraded: if result.status == Status::NotGraded { result.worth } else { 0.0 },
-            max: result.worth,
-        });
-        let total: Points = points.sum();
-        let Some(Ceiling { points: ceiling, .. }) = self.ceiling else { return total };
-        let points = total.points.min(ceiling);
-        Points { points, ungraded: total.ungraded.min(ceiling - points), ..total }
+    /// Returns the results with their cap, for the part with this name.
+    pub fn scored<'a>(&'a self, name: &'a str) -> ScoredPart<'a> {
+        ScoredPart { name, results: &self.results, ceiling: self.ceiling.clone() }
     }
 }
 
@@ -249,7 +109,31 @@ impl Student {
     /// name stands for the total.
     pub fn points(&self, lab_or_part: &str) -> Points {
         let parts = self.parts.iter().filter(|(part, _)| part.starts_with(lab_or_part));
-        parts.map(|(_, part)| part.points()).sum()
+        parts.map(|(name, part)| part.scored(name).points()).sum()
+    }
+
+    /// Sets the ceilings of all parts from their results. `fraction` is the course's setting, if
+    /// any.
+    pub fn set_ceilings(&mut self, fraction: Option<f64>) {
+        let parts = self.parts.iter();
+        let parts =
+            parts.map(|(name, part)| (&name[..], &part.results[..], part.conditions.scoring));
+        let ceilings: Vec<_> =
+            points::score_with(parts, fraction).into_iter().map(|part| part.ceiling).collect();
+        for (part, ceiling) in self.parts.values_mut().zip(ceilings) {
+            part.ceiling = ceiling;
+        }
+    }
+
+    /// Returns a message for the student about each deduction and ceiling, except for those that
+    /// `hidden` tests cause.
+    pub fn score_messages(&self, hidden: &BTreeSet<String>) -> Vec<String> {
+        self.parts.iter().flat_map(|(name, part)| part.scored(name).explanations(hidden)).collect()
+    }
+
+    /// Returns whether any part's score is capped.
+    pub fn is_limited(&self) -> bool {
+        self.parts.values().any(|part| part.ceiling.is_some())
     }
 
     /// Returns all results in course order.
@@ -257,11 +141,11 @@ impl Student {
         self.parts.values().flat_map(|part| &part.results)
     }
 
-    /// Returns the first failed test that is worth points, or else the first test that is not
+    /// Returns the first failed test that costs points, or else the first test that is not
     /// graded.
     pub fn first_problem(&self) -> Option<&TestResult> {
         let first_with =
-            |status| self.results().find(|result| result.worth > 0.0 && result.status == status);
+            |status| self.results().find(|result| result.counts() && result.status == status);
         first_with(Status::Failed).or_else(|| first_with(Status::NotGraded))
     }
 }
@@ -270,11 +154,4 @@ impl Student {
 pub fn labs<'a>(students: impl IntoIterator<Item = &'a Student>) -> Vec<&'a str> {
     let parts = students.into_iter().flat_map(|student| student.parts.keys());
     parts.map(|part| lab(part)).collect::<BTreeSet<_>>().into_iter().collect()
-}
-
-/// Formats points without trailing zeros.
-pub fn format_points(points: f64) -> String {
-    let rounded = format!("{points:.2}");
-    let trimmed = rounded.trim_end_matches('0').trim_end_matches('.');
-    if trimmed == "-0" { "0".to_owned() } else { trimmed.to_owned() }
 }

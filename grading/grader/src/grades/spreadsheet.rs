@@ -80,8 +80,7 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
 fn note(row: &Row) -> String {
     let mut remarks = row.caveats.clone();
     remarks.extend(row.member.submission.is_none().then(|| "no submission".to_owned()));
-    remarks
-        .extend(row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness()));
+    remarks.extend(row.student.score_messages(&BTreeSet::new()).into_iter().chain(row.lateness()));
     remarks
         .extend(row.flag_messages().iter().map(|message| format!("Needs a decision on {message}")));
     remarks.join(" ")

@@ -70,7 +70,7 @@ fn decisions(row: &Row, gradebook: &Gradebook) -> BTreeSet<String> {
     let ungraded = row
         .student
         .results()
-        .filter(|result| result.status == Status::NotGraded && result.worth > 0.0);
+        .filter(|result| result.status == Status::NotGraded && result.counts());
     let mut decisions: BTreeSet<String> =
         ungraded.filter_map(|result| result.reason.clone()).collect();
     decisions.extend([row.flag_messages(), row.range_warnings()].concat());

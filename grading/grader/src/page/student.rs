@@ -99,6 +99,7 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
     };
     let points = match result.status {
         Status::Passed => format_points(result.worth),
+        Status::Failed if result.deduction > 0.0 => format_points(result.score()),
         Status::Failed => format!("0 of {}", format_points(result.worth)),
         Status::NotGraded => format!("? of {}", format_points(result.worth)),
     };

@@ -13,7 +13,7 @@
 //!
 //! [points]
 //! lab2b = 40                                  # a lab or a part: distributed over its tests in proportion to the default points
-//! lab2b_05_figure8 = 5                        # a test
+//! lab2b_05_figure8 = 5                        # a test; with 0, it neither earns nor deducts points
 //!
 //! [limits]
 //! seconds = 60                                # time without a result, after which a test is not graded
@@ -24,6 +24,7 @@
 use super::LateRule;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
+use labs::points::{DEDUCTION, TestResult};
 use scenario::current_name;
 use scenario::line::Listed;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -52,6 +53,10 @@ pub struct Rubric {
     /// over their tests.
     #[serde(deserialize_with = "current_points")]
     pub points: BTreeMap<String, f64>,
+    /// What the tests without points deduct, in the labs and parts that the rubric rescales. A test
+    /// whose own points are set has no entry, and deducts nothing.
+    #[serde(deserialize_with = "current_points", skip_serializing_if = "BTreeMap::is_empty")]
+    pub deductions: BTreeMap<String, f64>,
     /// The number of runs per test.
     pub seeds: Option<u64>,
     /// The tests whose results students do not see.
@@ -104,6 +109,25 @@ impl Rubric {
     pub fn points_for(&self, test: &Listed) -> f64 {
         self.points.get(&test.name).copied().unwrap_or(f64::from(test.points))
     }
+
+    /// Replaces a result's default points and deduction with the course's.
+    pub(crate) fn apply(&self, result: &mut TestResult) {
+        let Some(points) = self.points.get(&result.test) else { return };
+        result.worth = *points;
+        if result.deduction > 0.0 {
+            result.deduction = self.deductions.get(&result.test).copied().unwrap_or(0.0);
+        }
+    }
+}
+
+/// Returns the deductions of the tests without points, if these tests share `points`. Deductions
+/// scale with the other tests' points, so that they keep their weight.
+pub(super) fn scale_deductions(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
+    let total: u32 = tests.iter().map(|test| test.points).sum();
+    let scale = if total == 0 { 1.0 } else { points / f64::from(total) };
+    let deduction = (DEDUCTION * scale * 100.0).round() / 100.0;
+    let without_points = tests.iter().filter(|test| test.points == 0);
+    without_points.map(|test| (test.name.clone(), deduction)).collect()
 }
 
 /// Distributes a part's points among the tests that have no explicit value, in proportion to their

@@ -1,7 +1,7 @@
 //! Parses `rubric.toml`. Errors give the line number and a suggested fix.
 
 use super::Rubric;
-use super::rubric::distribute_points;
+use super::rubric::{distribute_points, scale_deductions};
 use crate::dates::{self, DateError, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
@@ -211,6 +211,7 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
             );
             return Err(SettingError(span, message));
         }
+        rubric.deductions.extend(scale_deductions(points - assigned, &others));
         rubric.points.extend(distribute_points(points - assigned, &others));
     }
     Ok(())

@@ -29,8 +29,13 @@ const RUNNER_PATHS: &[&str] =
     &["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
 /// The same in the starter: which file is blamed or held for review, and how the test programs'
 /// output is read.
-const TOOL_PATHS: &[&str] =
-    &["labs/src/cargo.rs", "labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
+const TOOL_PATHS: &[&str] = &[
+    "labs/src/cargo.rs",
+    "labs/src/signatures.rs",
+    "labs/src/forbidden/",
+    "labs/src/points/result.rs",
+    "labs/src/targets/",
+];
 
 /// A course's kit.
 #[derive(Clone, Debug)]

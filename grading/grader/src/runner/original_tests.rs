@@ -1,7 +1,7 @@
-//! Pins a class to the tests and point values that were in effect when each part was first graded.
-//! A newer kit may test more than the students' starter promised.
+//! Pins a class to the tests, point values and scoring rules that were in effect when each part was
+//! first graded. A newer kit may test more than the students' starter promised.
 
-use crate::grades::record::Student;
+use crate::grades::record::{Scoring, Student};
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 
@@ -41,4 +41,14 @@ impl<'a> OriginalTests<'a> {
         });
         added_tests
     }
+}
+
+/// Returns the rules by which each part of these results was first scored.
+pub fn original_scoring(graded: &[Student]) -> BTreeMap<String, Scoring> {
+    let mut by_part = BTreeMap::new();
+    for (part, result) in graded.iter().flat_map(|student| &student.parts) {
+        let oldest = by_part.entry(part.clone()).or_insert(result.conditions.scoring);
+        *oldest = result.conditions.scoring.min(*oldest);
+    }
+    by_part
 }

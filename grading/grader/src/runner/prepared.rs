@@ -109,13 +109,7 @@ impl KitArtifacts {
 
     /// Returns the tests with the course's default points.
     pub fn tests(&self) -> Vec<Test> {
-        let test = |test: &Listed| Test {
-            name: test.name.clone(),
-            part: test.part.clone(),
-            points: f64::from(test.points),
-            description: test.sentence.clone(),
-        };
-        self.listed_tests.iter().map(test).collect()
+        self.listed_tests.iter().map(Test::from).collect()
     }
 
     /// Returns the reference's running times if it has passed all tests under these conditions on

@@ -4,14 +4,16 @@ use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
-use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::grades::record::{
+    GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
+};
 use crate::grades::store::{Store, hash};
 use crate::intake::SubmissionTime;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
 use crate::runner::earlier;
 use crate::runner::kit::{Kit, OPTIONAL_PARTS};
-use crate::runner::original_tests::OriginalTests;
+use crate::runner::original_tests::{OriginalTests, original_scoring};
 use crate::runner::prepared::{KitArtifacts, PartConditions};
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::submission::{Grader, SubmittedFiles};
@@ -93,6 +95,8 @@ pub struct PreparedKit {
     pub parts: Vec<String>,
     /// The resource limits for students' programs.
     pub limits: CourseLimits,
+    /// The rules of the parts that this class has been graded on before.
+    scoring: BTreeMap<String, Scoring>,
     options: Options,
     workshop: Workshop,
     bar: ProgressBar,
@@ -138,14 +142,16 @@ impl PreparedKit {
             artifacts,
             parts,
             limits: CourseLimits::default(),
+            scoring: BTreeMap::new(),
             options,
             workshop,
             bar,
         })
     }
 
-    /// Restricts the run to the tests that these students were originally graded on.
+    /// Restricts the run to the tests and rules that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
+        self.scoring = original_scoring(graded);
         let mut added_tests =
             OriginalTests::from_results(graded).restore(&mut self.artifacts.listed_tests);
         added_tests.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
@@ -177,6 +183,7 @@ impl PreparedKit {
             seeds: seeds.for_part(part),
             solved: solved.filter(|_| !released.is_empty()),
             setup: kit_record::hash(setup.as_bytes()),
+            scoring: self.scoring.get(part).copied().unwrap_or(Scoring::Deductions),
         }
     }
 
@@ -187,7 +194,7 @@ impl PreparedKit {
     pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<(), CliError> {
         let conditions =
             self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
-        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar } = self;
+        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar, .. } = self;
         workshop.limits = limits;
 
         let mut tests = artifacts.tests();

@@ -389,10 +389,6 @@ fn compile_error_result(test: &Test, error: &CompileError) -> TestResult {
     TestResult {
         report: Some(format!("The code does not compile:\n\n{}", error.full)),
         cause: Some("does not compile".to_owned()),
-        ..TestResult::not_passed(
-            test,
-            Status::Failed,
-            &format!("does not compile: {}", error.summary),
-        )
+        ..TestResult::not_run(test, &format!("does not compile: {}", error.summary))
     }
 }

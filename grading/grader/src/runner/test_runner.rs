@@ -7,7 +7,7 @@ use crate::grades::record::{Seeds, Status, Test, TestResult};
 use crate::runner::time_budget::TimeBudget;
 use labs::error::CliError;
 use labs::targets::{self, Binary, Request, Termination, Traces};
-use scenario::line::{CauseKind, RunLine, RunVerdict};
+use scenario::line::{RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,7 @@ pub fn run(
         for test in &remaining[..completed_count] {
             on_result(TestResult {
                 duration: durations[&test.name],
-                ..result_from_run(test, &last_lines[&test.name])
+                ..TestResult::from_run(test, &last_lines[&test.name])
             });
         }
 
@@ -95,30 +95,6 @@ pub fn run(
     }
 
     Ok(())
-}
-
-/// Returns the result of a test, from its last run.
-fn result_from_run(test: &Test, line: &RunLine) -> TestResult {
-    let status = match (line.verdict, line.cause.as_ref().map(|cause| cause.kind)) {
-        (RunVerdict::Pass, _) => return TestResult::passed(test),
-        (RunVerdict::NotJudged, _) => Status::NotGraded,
-        (_, Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)) => Status::NotGraded,
-        (RunVerdict::Fail | RunVerdict::NotReproducible, _) => Status::Failed,
-    };
-
-    let message = line.cause.as_ref().map_or("", |cause| &cause.sentence);
-    let message = match line.cause.as_ref().map(|cause| cause.kind) {
-        Some(CauseKind::NotImplemented) => format!("not implemented yet: {message}"),
-        _ => message.to_owned(),
-    };
-
-    TestResult {
-        seed: Some(line.seed),
-        cause: line.key.clone(),
-        report: line.report.clone(),
-        loses_data: line.cause.as_ref().is_some_and(|cause| cause.loses_data),
-        ..TestResult::not_passed(test, status, &message)
-    }
 }
 
 /// Returns the result of a test during which the program crashed or hung twice.

@@ -8,7 +8,7 @@ pub(crate) mod platforms;
 
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{
-    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult,
+    GradingConditions, PartResult, Scoring, Seeds, Status, Student, Test, TestResult,
 };
 
 /// Creates a student with results: part, test, points and status.
@@ -31,6 +31,7 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
             seeds: Seeds { first: 0, count: 10, secret: false },
             solved: None,
             setup: String::new(),
+            scoring: Scoring::Deductions,
         };
         let part = student.parts.entry((*part).to_owned()).or_insert_with(|| PartResult {
             conditions,

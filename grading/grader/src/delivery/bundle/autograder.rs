@@ -9,7 +9,9 @@ use super::{BundleConfig, CONFIG_FILE, hosts, metadata};
 use crate::delivery::cli::{BundledArguments, Host};
 use crate::delivery::platforms::other_formats;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::grades::record::{
+    GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
+};
 use crate::grades::store::hash;
 use crate::grades::summary;
 use crate::intake::Submission;
@@ -267,6 +269,7 @@ fn initial_results(
             seeds: config.parts[&test.part],
             solved: config.solved.clone(),
             setup: String::new(),
+            scoring: Scoring::Deductions,
         };
         let files = hash(&submission.files);
         let notes = submission.notes.clone();

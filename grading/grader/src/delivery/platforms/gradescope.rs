@@ -10,7 +10,7 @@
 //! otherwise look like a final grade. The instructor sees the hidden test, which says what to do.
 //! Entering a zero or omitting the test would cost students points through no fault of their own.
 
-use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, policy_lines};
+use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, corrections, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points};
@@ -27,7 +27,7 @@ pub(crate) struct Results {
     test_name_format: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     execution_time: Option<u64>,
-    /// The total, if it is not the sum of all tests.
+    /// The total, if the course's tests alone do not add up to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     score: Option<f64>,
     tests: Vec<Case>,
@@ -67,11 +67,18 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
     notes.sort();
     notes.dedup();
     lines.extend(notes.into_iter().cloned());
-    lines.extend(row.student.ceiling_messages(hidden));
+    lines.extend(row.student.score_messages(hidden));
     lines.extend(policy_lines(row, hidden));
     let total = row.points("").points;
     let sum: f64 = tests.iter().filter_map(|test| test.score).sum();
     let score = (row.student.is_limited() || (total - sum).abs() > 0.001).then_some(total);
+    tests.extend(corrections(row, hidden).into_iter().map(|correction| Case {
+        name: correction.name,
+        score: Some(correction.points),
+        max_score: Some(0.0),
+        visibility: correction.is_hidden.then_some("hidden"),
+        ..Case::default()
+    }));
     Results { score, ..build_results(&lines.join("\n"), seconds, tests) }
 }
 
@@ -110,22 +117,22 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
     let visibility = hidden.contains(&result.test).then_some("hidden");
     let reason = result.reason.as_deref().unwrap_or_default();
     let output = result.report.as_deref().unwrap_or(reason);
-    let case_with_score = |score, status| Case {
+    let case_with_score = |status| Case {
         name: result.test.clone(),
-        score: Some(score),
+        score: Some(result.score()),
         max_score: Some(result.worth),
         status: Some(status),
         output: truncate(output, MAX_OUTPUT_CHARS),
         visibility,
     };
     match result.status {
-        Status::Passed => case_with_score(result.worth, "passed"),
-        Status::Failed => case_with_score(0.0, "failed"),
+        Status::Passed => case_with_score("passed"),
+        Status::Failed => case_with_score("failed"),
         Status::NotGraded => Case {
             name: format!("{} (not graded)", result.test),
             output: sanitize(&format!(
                 "{} points are pending. {reason}",
-                format_points(result.worth)
+                format_points(result.worth + result.deduction)
             )),
             visibility,
             ..Case::default()

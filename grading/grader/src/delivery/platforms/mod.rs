@@ -8,6 +8,7 @@ pub(super) mod other_formats;
 
 use crate::delivery::text::single_line;
 use crate::grades::gradebook::Row;
+use crate::grades::record::TestResult;
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
@@ -71,6 +72,36 @@ fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
     let mut visible_row = row.clone();
     visible_row.late.retain(|_, _| hidden.is_empty());
     visible_row.policy_remarks().iter().map(|remark| single_line(remark)).collect()
+}
+
+/// A line of a platform's list of tests that is not a test.
+struct Correction {
+    name: String,
+    points: f64,
+    /// Whether its points would reveal the results of hidden tests.
+    is_hidden: bool,
+}
+
+/// Returns the lines that make the tests' scores add up to the total.
+fn corrections(row: &Row, hidden: &BTreeSet<String>) -> Vec<Correction> {
+    let round = |points: f64| (points * 100.0).round() / 100.0;
+    let mut corrections = Vec::new();
+    for (name, part) in &row.student.parts {
+        let total = part.scored(name).points();
+        let points = round(total.points - part.results.iter().map(TestResult::score).sum::<f64>());
+        let reason = if points < 0.0 { "cap for data loss" } else { "no score below 0" };
+        let is_hidden = part.results.iter().any(|result| hidden.contains(&result.test));
+        if total.ungraded == 0.0 {
+            corrections.push(Correction { name: format!("{name}: {reason}"), points, is_hidden });
+        }
+    }
+    corrections.push(Correction {
+        name: "Late penalties and adjustments".to_owned(),
+        points: round(row.points("").points - round(row.student.points("").points)),
+        is_hidden: !hidden.is_empty(),
+    });
+    corrections.retain(|correction| correction.points != 0.0);
+    corrections
 }
 
 pub(super) fn json(value: &impl serde::Serialize) -> Result<String, CliError> {

@@ -1,6 +1,6 @@
 //! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
 
-use super::{MAX_OUTPUT_CHARS, policy_lines};
+use super::{MAX_OUTPUT_CHARS, corrections, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Points, Status, TestResult, format_points, labs};
@@ -21,10 +21,6 @@ fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, S
     (result.test.clone(), truncate(reason, MAX_OUTPUT_CHARS))
 }
 
-fn points(result: &TestResult) -> f64 {
-    if result.status == Status::Passed { result.worth } else { 0.0 }
-}
-
 /// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and
 /// does not use up an attempt (see PrairieLearn's page on external grading).
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
@@ -37,13 +33,16 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     }
     let tests = row.student.results().map(|result| {
         let (name, output) = visible_details(result, hidden);
-        json!({ "name": name, "points": points(result), "max_points": result.worth, "output": output })
+        json!({ "name": name, "points": result.score(), "max_points": result.worth, "output": output })
     });
+    let tests = tests.chain(corrections(row, hidden).into_iter().map(|correction| {
+        json!({ "name": correction.name, "points": correction.points, "max_points": 0.0 })
+    }));
     let score = (total / max).clamp(0.0, 1.0);
     let mut output =
         json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
     if let remarks @ [_, ..] =
-        &[row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat()[..]
+        &[row.student.score_messages(hidden), policy_lines(row, hidden)].concat()[..]
     {
         output["message"] = json!(remarks.join("\n"));
     }
@@ -86,7 +85,7 @@ pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
             out.push_str(&format!("  {line}\n"));
         }
     }
-    let remarks = [row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat();
+    let remarks = [row.student.score_messages(hidden), policy_lines(row, hidden)].concat();
     for message in &remarks {
         out.push_str(&format!("{message}\n"));
     }
@@ -139,15 +138,6 @@ pub(super) fn classroom50(
             ))
         })
     };
-    let mut tests = Vec::new();
-    for result in row.student.results() {
-        tests.push(json!({
-            "test-name": visible_details(result, hidden).0,
-            "passed": result.status == Status::Passed,
-            "score": to_whole_points(points(result))?,
-            "max-score": to_whole_points(result.worth)?,
-        }));
-    }
     // Ceilings, penalties and adjustments can produce fractions that are not in the rubric.
     let score = total.points.floor().max(0.0);
     if score != total.points {
@@ -156,6 +146,27 @@ pub(super) fn classroom50(
             format_points(total.points)
         );
     }
+
+    // Scores cannot be negative, so whatever lowers the total comes off the last passed tests.
+    let mut tests = Vec::new();
+    let mut left_in_total = score;
+    for (name, part) in &row.student.parts {
+        let mut left_in_part = row.student.points(name).points.ceil();
+        for result in &part.results {
+            let earned = result.score().max(0.0);
+            let share = earned.min(left_in_part).min(left_in_total);
+            (left_in_part, left_in_total) = (left_in_part - share, left_in_total - share);
+            let note =
+                if share < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
+            tests.push(json!({
+                "test-name": visible_details(result, hidden).0 + note,
+                "passed": result.status == Status::Passed,
+                "max-score": to_whole_points(result.worth)?,
+                "score": to_whole_points(share)?,
+            }));
+        }
+    }
+
     let value_of = |name: &str| env_var(name).unwrap_or_default();
     Ok(json!({
         "schema": "classroom50/result/v1",
@@ -184,10 +195,8 @@ pub(super) fn codegrade(row: &Row) -> Result<String, CliError> {
 /// Returns the total, if every test is graded.
 fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
     let total = row.points("");
-    let Some(ungraded) = row
-        .student
-        .results()
-        .find(|result| result.status == Status::NotGraded && result.worth > 0.0)
+    let Some(ungraded) =
+        row.student.results().find(|result| result.status == Status::NotGraded && result.counts())
     else {
         return Ok(total);
     };

@@ -1,0 +1,225 @@
+//! Counts points, for the grader, `cargo labs progress`, `cargo labs submit` and `cargo kit`.
+//!
+//! 1. A test that passes earns its points.
+//! 2. A test without points deducts one if it finds a bug. A part never scores below 0.
+//! 3. A bug that can lose acknowledged data caps the first part that shows it, by default at half
+//!    of its points. Later parts build on the same code, so a lab is capped at most once, and a
+//!    cause that an earlier lab has shown caps no other.
+//!
+//! Choice: deductions, and none for a stub or a compile error. Reason: a part can have more tests
+//! than points, and unfinished work keeps what it has earned. Rejected: fractions of a point, which
+//! make a harmful bug almost free and change every test's points whenever one is added.
+
+mod result;
+
+pub use result::{Status, Test, TestResult};
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// What a failed test without points deducts by default.
+pub const DEDUCTION: f64 = 1.0;
+/// The default cap, as a fraction of a part's points.
+const DEFAULT_CEILING_FRACTION: f64 = 0.5;
+
+/// The rules by which a part is scored. A class keeps those of its first run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Scoring {
+    /// The rules of grades that name none: no deductions, and every part of a lab can be capped.
+    #[default]
+    Original,
+    /// The rules of this module's documentation.
+    Deductions,
+}
+
+/// The points for a lab or part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Points {
+    /// The points that are certain.
+    pub points: f64,
+    /// The points that depend on ungraded tests, which need review.
+    #[serde(rename = "open")]
+    pub ungraded: f64,
+    /// The maximum possible points.
+    #[serde(rename = "most")]
+    pub max: f64,
+}
+
+/// The score cap for a part whose code can lose acknowledged data.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Ceiling {
+    /// The maximum number of points.
+    pub points: f64,
+    /// The first test that revealed the bug.
+    pub test: String,
+}
+
+/// A part's results, with its cap.
+#[derive(Clone, Debug)]
+pub struct ScoredPart<'a> {
+    /// The name of the part.
+    pub name: &'a str,
+    /// One result per test.
+    pub results: &'a [TestResult],
+    /// The cap, if a bug triggered one.
+    pub ceiling: Option<Ceiling>,
+}
+
+/// Scores these parts, which are in course order, under the default rubric.
+pub fn score<'a>(
+    parts: impl IntoIterator<Item = (&'a str, &'a [TestResult])>,
+) -> Vec<ScoredPart<'a>> {
+    score_with(parts.into_iter().map(|(name, results)| (name, results, Scoring::Deductions)), None)
+}
+
+/// Like [`score`], with each part's rules and the course's cap, as a fraction of a part's points.
+pub fn score_with<'a>(
+    parts: impl IntoIterator<Item = (&'a str, &'a [TestResult], Scoring)>,
+    fraction: Option<f64>,
+) -> Vec<ScoredPart<'a>> {
+    let mut seen_causes = BTreeSet::new();
+    let mut capped_labs = BTreeSet::new();
+    let mut scored = Vec::new();
+    for (name, results, scoring) in parts {
+        let losses =
+            results.iter().filter(|result| result.status == Status::Failed && result.loses_data);
+        let max: f64 = results.iter().map(|result| result.worth).sum();
+        let points = max * fraction.unwrap_or(DEFAULT_CEILING_FRACTION);
+        let is_original = scoring == Scoring::Original;
+        let can_be_capped = points < max && (is_original || !capped_labs.contains(lab(name)));
+
+        let first = losses.clone().find(|result| !seen_causes.contains(&result.cause));
+        let ceiling = first
+            .filter(|_| can_be_capped)
+            .map(|first| Ceiling { points, test: first.test.clone() });
+        if ceiling.is_some() {
+            capped_labs.insert(lab(name));
+        }
+
+        // One bug often breaks several rules, so a lab's cap covers all causes in that lab.
+        if is_original || capped_labs.contains(lab(name)) {
+            seen_causes.extend(losses.map(|result| &result.cause));
+        }
+        scored.push(ScoredPart { name, results, ceiling });
+    }
+    scored
+}
+
+impl ScoredPart<'_> {
+    /// Returns the part's score. Its certain points are those that remain if every ungraded test
+    /// fails.
+    pub fn points(&self) -> Points {
+        let ceiling = self.ceiling.as_ref().map_or(f64::INFINITY, |ceiling| ceiling.points);
+        let total = |assumed: Status| {
+            let scores = self.results.iter().map(|result| match result.status {
+                Status::NotGraded => result.score_if(assumed),
+                status => result.score_if(status),
+            });
+            let sum: f64 = scores.sum();
+            if sum > 0.0 { sum.min(ceiling) } else { 0.0 }
+        };
+        let points = total(Status::Failed);
+        let max = self.results.iter().map(|result| result.worth).sum();
+        Points { points, ungraded: total(Status::Passed) - points, max }
+    }
+
+    /// Tells the student why the score is not the sum of the passed tests. The messages reveal
+    /// nothing about the `hidden` tests.
+    pub fn explanations(&self, hidden: &BTreeSet<String>) -> Vec<String> {
+        let is_cap_shown = self.ceiling.as_ref().is_some_and(|cap| !hidden.contains(&cap.test));
+        let cap = self.ceiling_message().filter(|_| is_cap_shown);
+        self.deduction_message(hidden).into_iter().chain(cap).collect()
+    }
+
+    fn deduction_message(&self, hidden: &BTreeSet<String>) -> Option<String> {
+        let visible = self.results.iter().filter(|result| !hidden.contains(&result.test));
+        let failed = visible.clone().filter(|result| result.score() < 0.0);
+        let names: Vec<&str> = failed.clone().map(|result| result.test.as_str()).collect();
+        let amount: f64 = failed.map(|result| result.deduction).sum();
+        let is_negative = visible.map(TestResult::score).sum::<f64>() < 0.0;
+        (!names.is_empty()).then(|| {
+            format!(
+                "{} has a deduction of {} for failing tests that have no points of their own: \
+                 {}.{}",
+                self.name,
+                count_points(amount),
+                names.join(", "),
+                if is_negative { " A part never scores below 0." } else { "" }
+            )
+        })
+    }
+
+    /// Explains why the score is capped, if it is.
+    pub fn ceiling_message(&self) -> Option<String> {
+        let Ceiling { points, test } = self.ceiling.as_ref()?;
+        Some(format!(
+            "{} is limited to {} of its {} points because servers running this code can lose \
+             acknowledged data. See {test}.",
+            self.name,
+            format_points(*points),
+            format_points(self.points().max)
+        ))
+    }
+}
+
+impl std::iter::Sum for Points {
+    fn sum<I: Iterator<Item = Points>>(points: I) -> Points {
+        points.fold(Points::default(), |left, right| Points {
+            points: left.points + right.points,
+            ungraded: left.ungraded + right.ungraded,
+            max: left.max + right.max,
+        })
+    }
+}
+
+impl Points {
+    /// Returns whether the student has no graded results yet.
+    pub fn is_ungraded(&self) -> bool {
+        self.ungraded > 0.0 && self.ungraded >= self.max && self.points == 0.0
+    }
+
+    /// Returns the points for a table cell, with `?` for points that are not graded yet.
+    pub fn format_short(&self) -> String {
+        match self.ungraded {
+            0.0 => format_points(self.points),
+            _ if self.is_ungraded() => "?".to_owned(),
+            _ => format!("{}?", format_points(self.points)),
+        }
+    }
+
+    /// Returns the points in human-readable form. No number is shown until something has been
+    /// graded.
+    pub fn format_long(&self) -> String {
+        match self.ungraded {
+            0.0 => format!("{} of {}", format_points(self.points), format_points(self.max)),
+            _ if self.is_ungraded() => {
+                format!("not graded yet (out of {})", format_points(self.max))
+            }
+            ungraded => format!(
+                "{} of {}; {} points are not graded yet",
+                format_points(self.points),
+                format_points(self.max),
+                format_points(ungraded)
+            ),
+        }
+    }
+}
+
+/// Returns the lab to which a part belongs: `lab2` for `lab2b`.
+pub fn lab(part: &str) -> &str {
+    part.trim_end_matches(|last: char| last.is_ascii_lowercase())
+}
+
+/// Formats points without trailing zeros.
+pub fn format_points(points: f64) -> String {
+    let rounded = format!("{points:.2}");
+    let trimmed = rounded.trim_end_matches('0').trim_end_matches('.');
+    if trimmed == "-0" { "0".to_owned() } else { trimmed.to_owned() }
+}
+
+/// Formats points with their unit: `1 point`, `2.5 points`.
+pub fn count_points(points: f64) -> String {
+    let number = format_points(points);
+    format!("{number} {}", if number == "1" { "point" } else { "points" })
+}

@@ -1,0 +1,183 @@
+//! The result of a test. The grader stores it, so its fields keep their names and meanings.
+
+use super::DEDUCTION;
+use scenario::line::{Cause, CauseKind, Listed, RunLine, RunVerdict};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A course test and its point value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Test {
+    /// The name, for example `lab2b_05_figure8`.
+    pub name: String,
+    /// The part of the course, for example `lab2b`.
+    pub part: String,
+    /// The points for passing.
+    pub points: f64,
+    /// What the test checks.
+    pub description: String,
+}
+
+impl From<&Listed> for Test {
+    /// Creates the test with its default points.
+    fn from(test: &Listed) -> Test {
+        Test {
+            name: test.name.clone(),
+            part: test.part.clone(),
+            points: f64::from(test.points),
+            description: test.sentence.clone(),
+        }
+    }
+}
+
+fn is_zero(points: &f64) -> bool {
+    *points == 0.0
+}
+
+/// Reads the name of a test, which may have been renamed since it was stored.
+fn current_name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(scenario::current_name(&String::deserialize(deserializer)?).to_owned())
+}
+
+/// The result of one test.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TestResult {
+    /// The name of the test.
+    #[serde(deserialize_with = "current_name")]
+    pub test: String,
+    /// The points for passing.
+    pub worth: f64,
+    /// The points that a failure deducts.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub deduction: f64,
+    /// The outcome used for the grade.
+    pub status: Status,
+    /// The failing seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
+    /// Why the test did not pass, in one sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// An identifier for the cause. It is the same for all failures with that cause, across all
+    /// students.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// The failure report that the student's own kit would print. `grades.json` omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<String>,
+    /// Whether the test passed only after the student's Raft was replaced by the reference's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_reference: bool,
+    /// Whether the failure reveals a bug that can make servers lose acknowledged data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub loses_data: bool,
+    /// How long the runs took on this machine. It is never stored, because it differs between runs.
+    #[serde(skip)]
+    pub duration: Duration,
+}
+
+/// The outcome of a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    /// The test passed with every seed.
+    Passed,
+    /// The student's code failed the test.
+    Failed,
+    /// The outcome is unknown: the kit or the machine is at fault, a platform limit was reached, or
+    /// the submission needs review.
+    NotGraded,
+}
+
+impl TestResult {
+    /// Creates the result of a test that passed.
+    pub fn passed(test: &Test) -> TestResult {
+        TestResult {
+            test: test.name.clone(),
+            worth: test.points,
+            deduction: 0.0,
+            status: Status::Passed,
+            seed: None,
+            reason: None,
+            cause: None,
+            report: None,
+            on_reference: false,
+            loses_data: false,
+            duration: Duration::ZERO,
+        }
+    }
+
+    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as
+    /// they were graded, with one process per server.
+    pub fn replay_command(&self) -> Option<String> {
+        let seed = self.seed.filter(|_| self.status == Status::Failed)?;
+        let option = if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) {
+            " --apart"
+        } else {
+            ""
+        };
+        Some(format!("cargo labs replay {} {seed}{option}", self.test))
+    }
+
+    /// Creates the result of a test that did not pass, with the reason.
+    pub fn not_passed(test: &Test, status: Status, reason: &str) -> TestResult {
+        let deduction = if test.points == 0.0 { DEDUCTION } else { 0.0 };
+        TestResult {
+            status,
+            deduction,
+            reason: Some(reason.to_owned()),
+            ..TestResult::passed(test)
+        }
+    }
+
+    /// Creates the result of a test that did not pass for this cause, which has this `key`.
+    pub fn from_cause(test: &Test, cause: &Cause, key: Option<String>) -> TestResult {
+        let result = match cause.kind {
+            CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged => {
+                TestResult::not_passed(test, Status::NotGraded, &cause.sentence)
+            }
+            CauseKind::NotImplemented => {
+                TestResult::not_run(test, &format!("not implemented yet: {}", cause.sentence))
+            }
+            _ => TestResult::not_passed(test, Status::Failed, &cause.sentence),
+        };
+        TestResult { cause: key, loses_data: cause.loses_data, ..result }
+    }
+
+    /// Creates the result of a test that cannot run to its end because code is missing. It has
+    /// found no bug, so it deducts nothing.
+    pub fn not_run(test: &Test, reason: &str) -> TestResult {
+        TestResult { deduction: 0.0, ..TestResult::not_passed(test, Status::Failed, reason) }
+    }
+
+    /// Creates the result of a test from its last run.
+    pub fn from_run(test: &Test, line: &RunLine) -> TestResult {
+        let mut result = match (line.verdict, &line.cause) {
+            (RunVerdict::Pass, _) => return TestResult::passed(test),
+            (_, Some(cause)) => TestResult::from_cause(test, cause, line.key.clone()),
+            (_, None) => TestResult::not_passed(test, Status::Failed, ""),
+        };
+        if line.verdict == RunVerdict::NotJudged {
+            result.status = Status::NotGraded;
+        }
+        TestResult { seed: Some(line.seed), report: line.report.clone(), ..result }
+    }
+
+    /// Returns the points that this result adds to its part; negative for a deduction.
+    pub fn score(&self) -> f64 {
+        self.score_if(self.status)
+    }
+
+    pub(super) fn score_if(&self, status: Status) -> f64 {
+        match status {
+            Status::Passed => self.worth,
+            Status::Failed => 0.0 - self.deduction,
+            Status::NotGraded => 0.0,
+        }
+    }
+
+    /// Returns whether the test has points to earn or to deduct.
+    pub fn counts(&self) -> bool {
+        self.worth > 0.0 || self.deduction > 0.0
+    }
+}

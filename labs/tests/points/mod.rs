@@ -1,0 +1,95 @@
+//! Tests of the rules for counting points.
+
+use labs::points::{self, Scoring, Status, Test, TestResult};
+use scenario::line::{Cause, CauseKind};
+
+/// Returns the results of tests such as `5:pass 0:bug`. A capital letter begins the ID of a rule
+/// that protects data.
+fn results(part: &str, tests: &str) -> Vec<TestResult> {
+    let result_of = |(index, text): (usize, &str)| {
+        let (points, outcome) = text.split_once(':').expect("there is a colon");
+        let test = Test {
+            name: format!("{part}_{index}"),
+            part: part.to_owned(),
+            points: points.parse().expect("it is a number"),
+            description: String::new(),
+        };
+        let kind = match outcome {
+            "pass" => return TestResult::passed(&test),
+            "stub" => CauseKind::NotImplemented,
+            "open" => CauseKind::NotJudged,
+            _ => CauseKind::Rule,
+        };
+        let loses_data = outcome.starts_with(char::is_uppercase);
+        let cause = Cause { kind, rule: None, sentence: String::new(), loses_data };
+        TestResult::from_cause(&test, &cause, Some(outcome.to_owned()))
+    };
+    tests.split(' ').enumerate().map(result_of).collect()
+}
+
+fn scores(scoring: Scoring, parts: &[(&str, &str)]) -> Vec<f64> {
+    let parts: Vec<_> = parts.iter().map(|(name, tests)| (*name, results(name, tests))).collect();
+    let parts = parts.iter().map(|(name, results)| (*name, &results[..], scoring));
+    points::score_with(parts, None).iter().map(|part| part.points().points).collect()
+}
+
+#[test]
+fn a_test_without_points_deducts_one_if_it_finds_a_bug() {
+    for (tests, expected) in [
+        ("10:pass 0:pass", 10.0),
+        ("10:pass 0:bug", 9.0),
+        ("10:pass 5:bug 0:bug 0:bug", 8.0),
+        ("1:pass 9:bug 0:bug 0:bug", 0.0),
+        ("1:pass 9:stub 0:stub 0:stub", 1.0),
+        ("10:pass 0:L5", 5.0),
+        ("4:pass 6:bug 0:L5", 3.0),
+    ] {
+        assert_eq!(scores(Scoring::Deductions, &[("lab1", tests)]), [expected], "{tests}");
+    }
+}
+
+#[test]
+fn an_ungraded_test_without_points_leaves_a_point_open() {
+    let results = results("lab1", "10:pass 0:open");
+    assert_eq!(results[1].status, Status::NotGraded);
+    let points = points::score([("lab1", &results[..])])[0].points();
+    assert_eq!((points.points, points.ungraded, points.max), (9.0, 1.0, 10.0));
+}
+
+#[test]
+fn the_cap_applies_once_per_lab_and_once_per_cause() {
+    let parts = [
+        ("lab2a", "19:pass 1:E7"),
+        ("lab2b", "19:pass 1:L5"),
+        ("lab3a", "19:pass 1:L5"),
+        ("lab4a", "18:pass 1:E7 1:M2"),
+        ("lab4b", "19:pass 1:L6"),
+    ];
+    assert_eq!(scores(Scoring::Deductions, &parts), [10.0, 19.0, 19.0, 10.0, 19.0]);
+    assert_eq!(scores(Scoring::Original, &parts), [10.0, 10.0, 19.0, 10.0, 10.0]);
+}
+
+#[test]
+fn a_part_without_points_does_not_use_up_the_cap() {
+    let parts = [("lab2a", "0:E7"), ("lab2b", "19:pass 1:E7")];
+    assert_eq!(scores(Scoring::Deductions, &parts), [0.0, 10.0]);
+}
+
+#[test]
+fn explanations_leave_out_hidden_tests() {
+    let results = results("lab1", "1:pass 0:bug 0:L5");
+    let explain = |hidden: &[&str]| {
+        let hidden = hidden.iter().map(|name| (*name).to_owned()).collect();
+        points::score([("lab1", &results[..])])[0].explanations(&hidden).join(" ")
+    };
+    let all = explain(&[]);
+    assert!(
+        all.contains("2 points") && all.contains("below 0") && all.contains("limited"),
+        "{all}"
+    );
+    assert_eq!(
+        explain(&["lab1_2"]),
+        "lab1 has a deduction of 1 point for failing tests that have no points of their own: \
+         lab1_1."
+    );
+}
