@@ -37,6 +37,14 @@ pub enum Command {
         after_help = "Examples:\n  cargo labs run lab2a\n  cargo labs run lab2a_01 --seeds 100"
     )]
     Run(RunArguments),
+    /// Show the points that the grader would give, and write the archive to upload.
+    #[command(
+        after_help = "Only the graded files are built, with the kit as it was handed out. Nothing \
+                      is uploaded.\n\nExamples:\n  cargo labs submit\n  cargo labs submit \
+                      lab2a\n\nExit code: 0 if the tested parts get all of their points, 1 if they \
+                      do not or cannot be tested, 2 if no archive was written."
+    )]
+    Submit(SubmitArguments),
     /// Play a classic Raft scenario, first with a faulty implementation, then with a correct one.
     #[command(after_help = "Examples:\n  cargo labs demo\n  cargo labs demo figure8")]
     Demo(DemoArguments),
@@ -136,6 +144,20 @@ pub struct ProgressArguments {
     /// Print only the names of the parts whose functions you have all implemented, one per line.
     #[arg(long, conflicts_with = "run")]
     pub implemented: bool,
+}
+
+/// Arguments of `submit`.
+#[derive(Debug, Args)]
+pub struct SubmitArguments {
+    /// The labs or parts to test [default: labs 1 to 3, and any others that you have started].
+    #[arg(value_name = "PART")]
+    pub parts: Vec<String>,
+    /// Number of random seeds to test in addition to the usual ones.
+    #[arg(long, value_name = "N", default_value_t = scenario::last_result::SEEDS)]
+    pub fresh_seeds: u64,
+    /// The archive to write [default: target/submission.zip].
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
 }
 
 /// Arguments of `new`.

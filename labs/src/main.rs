@@ -3,7 +3,7 @@
 use labs::cli::Command;
 use labs::many_seeds::{soak, stress};
 use labs::{demo, doctor, error, explore, play, replay, run, shrink, starter, step, upgrade};
-use labs::{help, hint, new, progress, watch};
+use labs::{help, hint, new, progress, submit, watch};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -13,6 +13,7 @@ fn main() -> ExitCode {
         Command::Hint(arguments) => hint::main(&arguments),
         Command::Watch(arguments) => watch::main(&arguments),
         Command::Run(arguments) => run::main(&arguments),
+        Command::Submit(arguments) => submit::main(&arguments),
         Command::Demo(arguments) => demo::main(&arguments),
         Command::Replay(arguments) => replay::main(&arguments),
         Command::Stress(arguments) => stress::main(&arguments),

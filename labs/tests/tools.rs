@@ -1,6 +1,7 @@
 //! The tests that need git.
 
 mod files;
+mod submit;
 mod upgrade;
 
 fn main() -> std::process::ExitCode {
@@ -9,6 +10,9 @@ fn main() -> std::process::ExitCode {
         files::an_unreadable_checkout_is_an_error,
         files::private_files_are_left_out_whatever_git_knows,
         files::no_source_text_adds_a_file_that_it_does_not_name,
+        submit::work_that_is_not_graded_is_named,
+        submit::the_kit_is_restored_from_git_or_not_at_all,
+        submit::uncommitted_and_unpushed_work_is_named,
         upgrade::upgrades_change_only_kit_files,
         upgrade::a_second_upgrade_changes_nothing,
         upgrade::solutions_replace_files_only_on_request,

@@ -1,13 +1,17 @@
-//! The tests that need a browser or a sandbox.
+//! The tests that need a browser, a sandbox or a nested build.
 
 mod pages;
 #[cfg(target_os = "linux")]
 mod sandbox;
+#[cfg(unix)]
+mod submit;
 #[allow(dead_code, reason = "shared with the other test programs")]
 mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![pages::the_staff_page_sorts_and_reports_fit_a_narrow_window];
+    #[cfg(unix)]
+    tests.extend(testkit::tests![submit::submit_agrees_with_the_grader_on_the_example_class]);
     #[cfg(target_os = "linux")]
     tests.extend(testkit::tests![
         sandbox::every_protection_works,

@@ -415,15 +415,17 @@ fn the_example_bugs_apply_to_the_solution() {
 #[test]
 fn each_part_needs_the_files_of_its_prerequisites() {
     let kit = kit();
-    assert_eq!(kit.required_files("lab2a"), ["raft/src/core/election.rs"]);
-    assert!(kit.needs_only_raft("lab2d") && !kit.needs_only_raft("lab3a"));
-    assert!(kit.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
-    assert!(kit.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
+    assert_eq!(kit.student_files.required_files("lab2a"), ["raft/src/core/election.rs"]);
+    assert!(
+        kit.student_files.needs_only_raft("lab2d") && !kit.student_files.needs_only_raft("lab3a")
+    );
+    assert!(kit.student_files.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
+    assert!(kit.student_files.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
     let membership = "raft/src/core/membership.rs";
-    assert!(kit.required_files("lab4b").contains(&membership));
-    assert!(!kit.required_files("lab5").contains(&membership));
-    assert!(!kit.required_files("lab6c").contains(&"raft/wal/src/recover.rs"));
-    assert!(kit.required_files("lab6c").contains(&"kvclient/src/shards/assign.rs"));
+    assert!(kit.student_files.required_files("lab4b").contains(&membership));
+    assert!(!kit.student_files.required_files("lab5").contains(&membership));
+    assert!(!kit.student_files.required_files("lab6c").contains(&"raft/wal/src/recover.rs"));
+    assert!(kit.student_files.required_files("lab6c").contains(&"kvclient/src/shards/assign.rs"));
     let released = kit.released_raft(Some("lab2b")).expect("the part exists");
     assert_eq!(
         released.keys().collect::<Vec<_>>(),
@@ -437,10 +439,10 @@ fn custom_core_replaces_the_guided_core() {
     let kit = kit();
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
     let open_style = kit.for_files(&files).expect("the open style exists");
-    assert_eq!(open_style.required_files("lab2b"), [OWN_CORE]);
+    assert_eq!(open_style.student_files.required_files("lab2b"), [OWN_CORE]);
     assert!(
-        open_style.needs_only_raft("lab2d")
-            && open_style.required_files("lab3a").contains(&OWN_CORE)
+        open_style.student_files.needs_only_raft("lab2d")
+            && open_style.student_files.required_files("lab3a").contains(&OWN_CORE)
     );
     assert!(open_style.released_raft(Some("lab2d")).expect("the part exists").is_empty());
     assert!(!open_style.starter.contains_key("raft/src/core/election.rs"));

@@ -21,12 +21,12 @@ mod find;
 mod names;
 pub mod program;
 pub mod regions;
-pub mod sharing;
 pub mod sources;
 pub mod tree;
 
 pub use bodies::{Body, bodies};
 pub use find::{FileMutants, find};
+pub use labs::sharing;
 pub use names::Names;
 
 use std::ops::Range;

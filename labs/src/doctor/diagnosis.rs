@@ -33,6 +33,11 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
         let message = format!("The grader would hold this submission for review. {finding}.");
         Line::warn("your code", message, remedy)
     }));
+    lines.extend(facts.not_graded.iter().map(|message| {
+        let remedy = "keep your work in the files that the labs name. `cargo labs submit` tests \
+                      only those.";
+        Line::warn("your code", message, remedy)
+    }));
     lines.extend([
         check_git(facts.git.as_deref()),
         check_terminal(facts),

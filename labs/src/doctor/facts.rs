@@ -6,6 +6,7 @@ use super::build_settings::{self, Setting};
 use crate::error::CliError;
 use crate::forbidden;
 use crate::student_files::{self, StudentFiles};
+use crate::submit::starter_tree::StarterTree;
 use crate::targets::{self, Binary, Workspace, built};
 use scenario::line::{GuaranteeLine, Line};
 use std::io::IsTerminal;
@@ -39,6 +40,8 @@ pub struct Facts {
     /// Constructs in the student's files that would make the grader hold the submission for review,
     /// each with its location.
     pub held_for_review: Vec<String>,
+    /// A sentence about each kind of work in a starter that will not be graded.
+    pub not_graded: Vec<String>,
     /// The terminal; `None` if the output is redirected.
     pub terminal: Option<Terminal>,
     /// What the test program guarantees about the reproducibility of runs.
@@ -116,6 +119,7 @@ impl Facts {
             colors: anstream::AutoStream::choice(&std::io::stdout())
                 != anstream::ColorChoice::Never,
         });
+        let starter = root.and_then(|root| StarterTree::read(root).ok());
         Facts {
             os: Some(std::env::consts::OS),
             rustc: tool_version("RUSTC", "rustc"),
@@ -130,6 +134,7 @@ impl Facts {
             git: version("git".as_ref()),
             location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
+            not_graded: starter.as_ref().map(StarterTree::warnings).unwrap_or_default(),
             terminal,
             guarantee: match (&workspace, &target) {
                 (Ok(workspace), Some(target)) => guarantee(workspace, target, build),

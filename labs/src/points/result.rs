@@ -5,6 +5,9 @@ use scenario::line::{Cause, CauseKind, Listed, RunLine, RunVerdict};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+/// The start of the reason of a test that stopped at a stub.
+const STUB_PREFIX: &str = "not implemented yet: ";
+
 /// A course test and its point value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Test {
@@ -137,7 +140,7 @@ impl TestResult {
                 TestResult::not_passed(test, Status::NotGraded, &cause.sentence)
             }
             CauseKind::NotImplemented => {
-                TestResult::not_run(test, &format!("not implemented yet: {}", cause.sentence))
+                TestResult::not_run(test, &format!("{STUB_PREFIX}{}", cause.sentence))
             }
             _ => TestResult::not_passed(test, Status::Failed, &cause.sentence),
         };
@@ -174,6 +177,10 @@ impl TestResult {
             Status::Failed => 0.0 - self.deduction,
             Status::NotGraded => 0.0,
         }
+    }
+
+    pub(crate) fn is_stub(&self) -> bool {
+        self.reason.as_ref().is_some_and(|reason| reason.starts_with(STUB_PREFIX))
     }
 
     /// Returns whether the test has points to earn or to deduct.

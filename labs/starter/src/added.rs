@@ -86,6 +86,7 @@ fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
     };
     include_str!("added/README.md")
         .replace("@TEST@", &format!("{:<33}", format!("cargo test -p {package} {lab}_01")))
+        .replace("@PART@", lab)
         .replace("@FAILS@", result)
         .replace("@THEN@", &textwrap::fill(&next_step, 120))
 }

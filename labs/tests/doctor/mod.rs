@@ -23,6 +23,7 @@ fn healthy_facts() -> Facts {
         git: Some("git version 2.47.3".to_owned()),
         location: Location::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
         held_for_review: Vec::new(),
+        not_graded: Vec::new(),
         terminal: Some(Terminal { columns: Some(120), colors: true }),
         guarantee: Guarantee::Known(full_guarantee(
             "A run is a function of its seed, whatever your code does.",

@@ -64,12 +64,9 @@ pub(crate) fn write(
     // builds apart only by their settings and by modification times, so without a setting of its
     // own, a checkout could run another student's code.
     let target = targets::directory(&kit.root).join("checkouts").join(&kit.version);
-    let location = std::path::absolute(folder).unwrap_or_default();
-    let distinct =
-        256 + (xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes()) >> 34);
     let packages =
         ModifiedPackages::containing(&tree, kit.student_files.files(), "'line-tables-only'")?;
-    let profile = packages.with_setting(&format!("codegen-units={distinct}")).to_config();
+    let profile = packages.distinct_for(folder).to_config();
     let config = folder.join(".cargo/config.toml");
     let text = std::fs::read_to_string(&config).unwrap_or_default();
     let path = serde_json::to_string(&target.to_string_lossy()).unwrap_or_default();

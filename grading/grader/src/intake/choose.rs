@@ -6,8 +6,9 @@
 //! in the most complete tree is used, because the others are usually backups.
 
 use super::collect::{Anomaly, Candidate, Collector};
-use super::{ExtractedFiles, Flag, names, source_text};
+use super::{ExtractedFiles, Flag, names};
 use labs::files::Files;
+use labs::graded::source_text;
 use labs::student_files::StudentFiles;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -27,8 +27,6 @@ const MAX_CANDIDATES: usize = 500;
 const MAX_OTHER_FILES: usize = 2_000;
 /// Maximum total size of the kit's sources in a submission. A starter has about 6 MiB.
 const MAX_KIT_BYTES: u64 = 64 * 1024 * 1024;
-/// The endings of the kit's sources and of its record.
-const KIT_SUFFIXES: [&str; 4] = [".rs", ".script", "Cargo.toml", "kit.toml"];
 /// Folders that never contain student files. Skipping build output also saves time.
 const SKIPPED_FOLDERS: [&str; 7] =
     ["target", "vendor", labs::files::COPIES_DIR, ".git", "__macosx", "node_modules", ".svn"];
@@ -184,7 +182,7 @@ impl Collector {
             Some(_) if depth < 2 && !name.starts_with('.') => FileHandling::Archive,
             _ if name == numbered::SETTINGS_FILE => FileHandling::Settings,
             _ if self.kit_sources.is_some()
-                && KIT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) =>
+                && (labs::graded::is_kit_source(name) || name == "kit.toml") =>
             {
                 FileHandling::KitSource
             }

@@ -36,7 +36,6 @@ mod names;
 mod numbered;
 mod platforms;
 mod repository;
-pub(crate) mod source_text;
 mod tar_archive;
 mod unpack;
 mod walk;

@@ -364,7 +364,7 @@ mod tests {
     fn every_part_has_a_task() {
         let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks can be parsed");
         let required = ["lab1", "lab2a", "lab2b", "lab2c", "lab2d", "lab3a", "lab3b"];
-        for part in required.into_iter().chain(crate::runner::kit::OPTIONAL_PARTS) {
+        for part in required.into_iter().chain(labs::graded::OPTIONAL_PARTS) {
             assert!(tasks.task.iter().any(|task| task.part == part), "{part}");
         }
     }

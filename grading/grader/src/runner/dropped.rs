@@ -4,9 +4,10 @@
 //! files; without it, the course's git history does. A student can change that record, but it only
 //! affects these notes.
 
-use crate::intake::{ExtractedFiles, source_text};
+use crate::intake::ExtractedFiles;
 use crate::runner::kit::Kit;
 use labs::git::Git;
+use labs::graded::source_text;
 use labs::upgrade::kit_record::{self, KitRecord};
 use std::collections::BTreeSet;
 

@@ -1,21 +1,14 @@
 //! The kit used to grade submissions. It consists of the starter, into which a student's files are
 //! copied, and the reference solution, which must pass first.
 
-use crate::grades::record::lab as lab_of;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::fingerprint;
-use labs::signatures;
-use labs::student_files::{OWN_CORE, Part, StudentFiles};
+use labs::graded::RAFT_DIR;
+use labs::student_files::{OWN_CORE, StudentFiles};
 use labs::targets::Workspace;
 use starter::Handout;
 use std::path::{Path, PathBuf};
-
-/// The directory that contains Raft's source files.
-const RAFT_DIR: &str = "raft/src/";
-
-/// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
-pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b", "lab6c"];
 
 /// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has
 /// no solution to generate a starter from.
@@ -33,6 +26,7 @@ const TOOL_PATHS: &[&str] = &[
     "labs/src/cargo.rs",
     "labs/src/signatures.rs",
     "labs/src/forbidden/",
+    "labs/src/graded/",
     "labs/src/points/result.rs",
     "labs/src/targets/",
 ];
@@ -116,36 +110,13 @@ impl Kit {
         stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect()
     }
 
-    /// Returns the files needed by this part's tests: the part's own files and those of the earlier
-    /// parts it depends on. The optional labs do not depend on each other.
-    pub fn required_files(&self, lab: &str) -> Vec<&str> {
-        let count = self.student_files.position(lab).map_or(0, |position| position + 1);
-        let parts = &self.student_files.parts[..count];
-        let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
-        let part_files = parts.last().into_iter().flat_map(files_of_part);
-        let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
-
-        let is_prerequisite = |part: &&Part| {
-            !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab)
-        };
-
-        let mut required: Vec<&str> =
-            parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
-        required.retain(|file| {
-            (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
-        });
-
-        required.sort_unstable();
-        required.dedup();
-        required
-    }
-
     /// Returns those of a submission's files that can change this part's results: all in the crates
-    /// of its [required files](Self::required_files). A function may call a helper in a later
+    /// of its [required files](StudentFiles::required_files). A function may call a helper in a later
     /// part's file.
     pub fn inputs_of(&self, lab: &str, files: &Files) -> Files {
         let crate_of = |path: &str| path.split_once("/src/").map(|(folder, _)| folder.to_owned());
-        let crates: Vec<_> = self.required_files(lab).into_iter().map(crate_of).collect();
+        let crates: Vec<_> =
+            self.student_files.required_files(lab).into_iter().map(crate_of).collect();
         files.clone().into_iter().filter(|(path, _)| crates.contains(&crate_of(path))).collect()
     }
 
@@ -177,23 +148,6 @@ impl Kit {
         !comparisons.is_empty() && !comparisons.contains(&false)
     }
 
-    /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no
-    /// other part's files.
-    pub fn project_of(&self, lab: &str) -> Option<&str> {
-        files_of_part(self.student_files.parts.iter().find(|part| part.lab == lab)?)
-            .find_map(project_of_file)
-    }
-
-    /// Returns the packages in `labs/projects` that have parts.
-    pub fn projects(&self) -> std::collections::BTreeSet<&str> {
-        self.student_files.files().into_iter().filter_map(project_of_file).collect()
-    }
-
-    /// Returns whether this part depends only on Raft's files.
-    pub fn needs_only_raft(&self, lab: &str) -> bool {
-        self.required_files(lab).iter().all(|file| file.starts_with(RAFT_DIR))
-    }
-
     /// Returns the solution's version of the Raft files of all parts up to `solved`.
     ///
     /// # Errors
@@ -203,18 +157,10 @@ impl Kit {
         let last_part = self.student_files.position(last_part).map_err(CliError::usage)?;
         let files = self.student_files.parts[..=last_part]
             .iter()
-            .flat_map(files_of_part)
+            .flat_map(|part| &part.files)
             .filter(|file| file.starts_with(RAFT_DIR));
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
-    }
-
-    /// Describes the first item required by the kit that is missing from a student's file.
-    pub fn missing_item(&self, path: &str, text: &str) -> Option<String> {
-        let stub = String::from_utf8_lossy(self.starter.get(path)?).into_owned();
-        let required = signatures::interface(&stub).ok()?;
-        let actual = signatures::interface(text).ok()?;
-        signatures::missing(&required, &actual).into_iter().next()
     }
 }
 
@@ -231,12 +177,4 @@ fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String
         fingerprint::hash_files(&labs::kit_files::read(root)?, is_in(RUNNER_PATHS))?,
     ];
     Ok(labs::upgrade::kit_record::hash(hashes.concat().as_bytes()))
-}
-
-fn project_of_file(file: &str) -> Option<&str> {
-    file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
-}
-
-fn files_of_part(part: &Part) -> impl Iterator<Item = &str> + Clone {
-    part.files.iter().map(String::as_str)
 }

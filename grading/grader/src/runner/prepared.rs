@@ -73,7 +73,7 @@ impl KitArtifacts {
 
         let mut listed_tests = Vec::new();
         // Building the service tests here saves time for the first submission.
-        let projects = kit.projects().into_iter().map(Product::Project);
+        let projects = kit.student_files.projects().into_iter().map(Product::Project);
         for product in [crate::runner::workshop::JUDGE, SERVICE].into_iter().chain(projects) {
             let build = workshop.build(kit, &Files::new(), product)?;
             if let Some(reason) = build.abort_reason {

@@ -12,7 +12,7 @@ use crate::intake::SubmissionTime;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
 use crate::runner::earlier;
-use crate::runner::kit::{Kit, OPTIONAL_PARTS};
+use crate::runner::kit::Kit;
 use crate::runner::original_tests::{OriginalTests, original_scoring};
 use crate::runner::prepared::{KitArtifacts, PartConditions};
 use crate::runner::seeds::SeedsByPart;
@@ -23,7 +23,6 @@ use crate::sandbox::{Level, Sandbox};
 use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;
-use labs::suggest;
 use labs::upgrade::kit_record;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -33,7 +32,7 @@ use std::time::Duration;
 /// Options for a grading run.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Prefixes of the parts to grade. If empty, all parts except [`OPTIONAL_PARTS`] are graded.
+    /// Prefixes of the parts to grade. If empty, all parts except the optional ones are graded.
     pub parts: Vec<String>,
     /// The number of submissions to grade in parallel.
     pub jobs: Option<NonZeroUsize>,
@@ -49,18 +48,7 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let known_parts = kit.part_names();
-        let is_selected = |part_name: &&String| match &self.parts[..] {
-            [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
-            parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
-        };
-
-        let is_unknown =
-            |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
-        if let Some(unknown) = self.parts.iter().find(is_unknown) {
-            return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
-        }
-
+        let parts = kit.student_files.select_parts(&self.parts)?;
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
@@ -69,7 +57,7 @@ impl Options {
             ))
         })?;
 
-        Ok((known_parts.iter().filter(is_selected).cloned().collect(), sandbox))
+        Ok((parts, sandbox))
     }
 }
 
@@ -165,7 +153,8 @@ impl PreparedKit {
 
     /// Returns the conditions under which a part is graded.
     pub fn conditions(&self, part: &str, seeds: &SeedsByPart) -> GradingConditions {
-        let solved = self.options.solved.clone().filter(|_| !self.kit.needs_only_raft(part));
+        let solved =
+            self.options.solved.clone().filter(|_| !self.kit.student_files.needs_only_raft(part));
         let released = self
             .kit
             .inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());

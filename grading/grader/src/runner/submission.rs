@@ -15,7 +15,7 @@ use crate::runner::prepared::KitArtifacts;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::test_runner;
 use crate::runner::time_budget::{ReferenceTimes, TimeBudget};
-use crate::runner::workshop::{BuildResult, CompileError, Product, SERVICE, Workshop};
+use crate::runner::workshop::{BuildResult, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;
@@ -210,14 +210,14 @@ impl Grader {
         let (files, held_files) = if is_approved {
             (submission.files.clone(), BTreeMap::new())
         } else {
-            split_held_files(&submission.files)
+            labs::graded::split_held(&submission.files)
         };
         let submission = &SubmittedFiles { files, ..submission.clone() };
 
         let all_tests = tests;
         let mut tests = Vec::new();
         for test in all_tests {
-            match first_file_problem(&kit, test, &held_files) {
+            match kit.student_files.first_problem(&test.part, &held_files) {
                 Some(reason) => {
                     results.record(TestResult::not_passed(test, Status::NotGraded, reason))
                 }
@@ -225,9 +225,10 @@ impl Grader {
             }
         }
 
-        for project in kit.projects() {
-            let project_tests: Vec<&Test> =
-                tests.extract_if(.., |test| kit.project_of(&test.part) == Some(project)).collect();
+        for project in kit.student_files.projects() {
+            let project_tests: Vec<&Test> = tests
+                .extract_if(.., |test| kit.student_files.project_of(&test.part) == Some(project))
+                .collect();
             let mut on_result = |result| results.record(result);
             self.run(
                 context,
@@ -239,7 +240,7 @@ impl Grader {
         }
 
         let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
-            tests.iter().partition(|test| kit.needs_only_raft(&test.part));
+            tests.iter().partition(|test| kit.student_files.needs_only_raft(&test.part));
         let mut on_result = |result| results.record(result);
         self.run(context, Product::Cores, &raft_tests, &submission.files, &mut on_result)?;
         self.run(context, SERVICE, &service_tests, &submission.files, &mut on_result)?;
@@ -278,8 +279,8 @@ impl Grader {
 
         let mut runnable = Vec::new();
         for test in tests {
-            match first_file_problem(kit, test, &compile_errors) {
-                Some(error) => on_result(compile_error_result(test, error)),
+            match kit.student_files.first_problem(&test.part, &compile_errors) {
+                Some(error) => on_result(error.to_result(test)),
                 None => runnable.push(*test),
             }
         }
@@ -318,7 +319,10 @@ impl Grader {
         let kit = context.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
         let needs_released_files = |test: &&&Test| {
-            kit.required_files(&test.part).iter().any(|file| released.contains_key(*file))
+            kit.student_files
+                .required_files(&test.part)
+                .iter()
+                .any(|file| released.contains_key(*file))
         };
         let has_failed = |test: &&&Test| {
             results.by_test.get(&test.name).is_some_and(|result| result.status == Status::Failed)
@@ -359,36 +363,4 @@ pub fn start_judge(
     }
     let folder = program.path().parent().unwrap_or(program.path());
     Ok((workshop.sandboxed(program, folder), None))
-}
-
-/// Separates the files that use only permitted features from those that need review, giving the
-/// reason for each of the latter.
-fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
-    let mut held_files = BTreeMap::new();
-    let mut files = files.clone();
-    files.retain(|path, bytes| {
-        let violations = labs::forbidden::find_forbidden(path, &String::from_utf8_lossy(bytes));
-        let Some(first) = violations.first() else { return true };
-        held_files.insert(path.clone(), format!("held for review: {path}:{first}"));
-        false
-    });
-    (files, held_files)
-}
-
-/// Returns the problem of the first file that a test needs, if any of them has one.
-fn first_file_problem<'a, T>(
-    kit: &Kit,
-    test: &Test,
-    problems: &'a BTreeMap<String, T>,
-) -> Option<&'a T> {
-    let required = kit.required_files(&test.part);
-    problems.iter().find(|(path, _)| required.contains(&path.as_str())).map(|(_, problem)| problem)
-}
-
-fn compile_error_result(test: &Test, error: &CompileError) -> TestResult {
-    TestResult {
-        report: Some(format!("The code does not compile:\n\n{}", error.full)),
-        cause: Some("does not compile".to_owned()),
-        ..TestResult::not_run(test, &format!("does not compile: {}", error.summary))
-    }
 }

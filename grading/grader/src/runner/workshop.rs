@@ -16,6 +16,7 @@ use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
+use labs::graded::compile::{self, CompileError};
 use labs::targets::{Binary, Workspace};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -154,15 +155,6 @@ enum CompileOutcome {
     Failed(String),
 }
 
-/// A compiler error.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CompileError {
-    /// The location and the first line.
-    pub summary: String,
-    /// The complete message.
-    pub full: String,
-}
-
 impl Workshop {
     /// Locks the course's first free workshop, or creates a new one.
     ///
@@ -254,7 +246,9 @@ impl Workshop {
                 CompileOutcome::Errors(errors) => errors,
             };
 
-            let culprits = errors_by_student_file(kit, &files, &errors);
+            let culprits = compile::culprits(&kit.student_files, &files, &errors, |path| {
+                kit.starter.get(path).cloned()
+            });
             if culprits.is_empty() {
                 let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
                 return Err(CliError::failed(format!("the starter does not compile:\n{first}")));
@@ -335,7 +329,7 @@ impl Workshop {
             return Ok(CompileOutcome::Built(programs(&messages)));
         }
 
-        let errors = errors(&messages);
+        let errors = compile::errors(&messages);
         let stderr = String::from_utf8_lossy(&output.stderr);
         Ok(match Outcome::from_status(output.status) {
             Outcome::Code(_) if !errors.is_empty() => CompileOutcome::Errors(errors),
@@ -389,45 +383,6 @@ impl Workshop {
     }
 }
 
-/// Returns the students' files that prevent the tree from compiling, each with the error to report.
-fn errors_by_student_file(
-    kit: &Kit,
-    files: &Files,
-    errors: &[(String, CompileError)],
-) -> BTreeMap<String, CompileError> {
-    let mut culprits = BTreeMap::new();
-    for (path, error) in errors.iter().filter(|(path, _)| files.contains_key(path)) {
-        culprits.entry(path.clone()).or_insert_with(|| error.clone());
-    }
-    if !culprits.is_empty() {
-        return culprits;
-    }
-
-    // The error is in a kit file, because a student's file lacks an item that the kit uses.
-    for (path, bytes) in files {
-        if let Some(message) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
-            let message = format!(
-                "{path}: the kit uses an item that this file no longer provides: {message}"
-            );
-            culprits.insert(path.clone(), CompileError { full: message.clone(), summary: message });
-        }
-    }
-
-    if culprits.is_empty()
-        && let (Some(path), Some((_, error))) = (last_file(kit, files), errors.first())
-    {
-        culprits.insert(path, error.clone());
-    }
-
-    culprits
-}
-
-/// Returns the last student file in course order.
-fn last_file(kit: &Kit, files: &Files) -> Option<String> {
-    let mut paths = kit.student_files.parts.iter().rev().flat_map(|part| part.files.iter().rev());
-    paths.find(|path| files.contains_key(*path)).cloned()
-}
-
 /// Returns the programs listed in cargo's JSON messages, each with its package directory.
 fn programs(messages: &str) -> Vec<Binary> {
     // Cargo also builds the ordinary programs of a package whose tests it builds.
@@ -435,19 +390,4 @@ fn programs(messages: &str) -> Vec<Binary> {
         .filter(|artifact| artifact.target.kind != ["bin"])
         .map(Binary::from)
         .collect()
-}
-
-/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is
-/// attributed to the call site.
-fn errors(messages: &str) -> Vec<(String, CompileError)> {
-    let mut errors = Vec::new();
-    for error in cargo::diagnostics(messages).filter(|diagnostic| diagnostic.level == "error") {
-        let Some(span) = error.primary_span().and_then(|span| span.with_call_sites().last()) else {
-            continue;
-        };
-        let path = span.file_name.replace('\\', "/");
-        let summary = format!("{path}:{}: {}", span.line_start, error.message);
-        errors.push((path, CompileError { summary, full: error.rendered.trim_end().to_owned() }));
-    }
-    errors
 }

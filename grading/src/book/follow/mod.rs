@@ -28,11 +28,15 @@ const INSTRUCTORS_DIR: &str = "labs/book/instructors/";
 const STUDENTS_DIR: &str = "labs/book/src/";
 /// The page that changes the kit, and therefore comes last.
 const EXTENSION_GUIDE: &str = "labs/book/instructors/extend.md";
-/// The only page that students read before they have written any code.
+/// The template of the starter's README, which is followed as a student sees it.
+const STARTER_README: &str = "labs/starter/src/added/README.md";
+/// The only chapter that students read before they have written any code.
 const FIRST_CHAPTER: &str = "labs/book/src/start.md";
 
 pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result<()> {
     let mut pages = reading_order(&course.files)?;
+    let first_chapter = pages.iter().position(|path| path.starts_with(STUDENTS_DIR));
+    pages.insert(first_chapter.unwrap_or(1), STARTER_README.to_owned());
     pages.retain(|path| {
         arguments.only.is_empty() || arguments.only.iter().any(|prefix| path.starts_with(prefix))
     });
@@ -53,7 +57,9 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
     let mut failures = Vec::new();
     let mut has_starters = false;
     for path in &pages {
-        if let Err(error) = reader.follow(path) {
+        let result =
+            if path == STARTER_README { reader.follow_new_student() } else { reader.follow(path) };
+        if let Err(error) = result {
             eprintln!("error: {error:#}");
             failures.push(error.to_string());
         }
@@ -198,6 +204,44 @@ impl Reader<'_> {
         Terminal::open(&self.home, &profile)
     }
 
+    /// Copies the solution to a starter.
+    fn solve(&self, starter: &Path) -> anyhow::Result<()> {
+        let list = StudentFiles::load(&self.checkout)?;
+        let solution = files::read(&self.checkout, list.files().into_iter().map(str::to_owned))?;
+        files::write(&solution, starter)
+    }
+
+    /// Follows a new starter's README. The student solves the labs before `submit`, and the grader
+    /// must give the archive the points that `submit` has promised.
+    fn follow_new_student(&self) -> anyhow::Result<()> {
+        let student = self.home.join("student");
+        let mut terminal = self.open_terminal()?;
+        terminal.run("cargo labs starter --out ../student && cd ../student", None)?;
+
+        let readme = fs::read_to_string(student.join(README))?;
+        for (line, step) in page::steps(&readme).context(STARTER_README)? {
+            let Step::Run { command, failure } = step else { continue };
+            let location = format!("the starter's {README}:{line}");
+            if command.starts_with("cargo labs submit") {
+                terminal.run(command, Some("0 of 100")).context(location.clone())?;
+                self.solve(&student)?;
+            }
+            eprintln!("{location}: {command}");
+            terminal.run(command, failure).context(location)?;
+        }
+
+        for command in [
+            "mkdir ../uploads && cp target/submission.zip ../uploads/ana.zip && cd ../raftlab",
+            "cargo grade run ../uploads --part lab1 --out ../upload-grades",
+            "cargo grade show ana --grades ../upload-grades > ../shown",
+            "grep 'lab1 100 of 100' ../shown && ! grep note: ../shown",
+            "cd ../student && git restore .",
+        ] {
+            terminal.run(command, None).context("the archive of `cargo labs submit`")?;
+        }
+        Ok(())
+    }
+
     fn follow(&self, path: &str) -> anyhow::Result<()> {
         let mut terminal = self.open_terminal()?;
         if path.starts_with(STUDENTS_DIR) {
@@ -206,10 +250,7 @@ impl Reader<'_> {
                 None,
             )?;
             if path != FIRST_CHAPTER {
-                let list = StudentFiles::load(&self.checkout)?;
-                let solution =
-                    files::read(&self.checkout, list.files().into_iter().map(str::to_owned))?;
-                files::write(&solution, &self.home.join("student"))?;
+                self.solve(&self.home.join("student"))?;
             }
         }
 

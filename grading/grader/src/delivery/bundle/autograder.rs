@@ -107,7 +107,8 @@ fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     let workshop = Workshop::acquire(root, &sandbox(config)?)?;
     let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     // On other platforms, assignments with other parts share the image.
-    if config.host != Host::Gradescope || config.parts.keys().any(|part| kit.needs_only_raft(part))
+    if config.host != Host::Gradescope
+        || config.parts.keys().any(|part| kit.student_files.needs_only_raft(part))
     {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }

@@ -11,7 +11,7 @@ use tracecheck::text::Text;
 /// Such bytes are usually accented characters in comments, from an editor that saves Latin-1. The
 /// compiler would reject the whole file, so each invalid byte is replaced with `\u{fffd}`. Guessing
 /// the character would be unreliable.
-pub(crate) fn decode(bytes: &[u8]) -> (String, Option<usize>) {
+pub fn decode(bytes: &[u8]) -> (String, Option<usize>) {
     let mut text = Vec::with_capacity(bytes.len());
     // Reading from memory cannot fail.
     let _ = Text::new(bytes).read_to_end(&mut text);

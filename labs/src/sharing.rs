@@ -10,8 +10,8 @@
 //! - Copies live outside the build directory. If their sources were inside it, Cargo would record
 //!   the copy's paths and miss later changes to the course.
 
+use crate::files::{self, Files};
 use anyhow::{Context, anyhow};
-use labs::files::{self, Files};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use toml_edit::DocumentMut;
 
 const MANIFEST: &str = "Cargo.toml";
 /// The kit includes the contents of this file at compile time.
-const EMBEDDED_FILE: &str = labs::student_files::PATH;
+const EMBEDDED_FILE: &str = crate::student_files::PATH;
 
 /// Returns the directory for a copy of the course at `root`. Git ignores its contents.
 ///
@@ -88,6 +88,14 @@ impl ModifiedPackages {
             .map(|name| ["--config".to_owned(), format!("profile.dev.package.{name}.{setting}")]);
         self.arguments.extend(arguments.flatten());
         self
+    }
+
+    /// Returns the same packages with a setting that only the copy at this location has.
+    #[must_use]
+    pub fn distinct_for(self, copy: &Path) -> ModifiedPackages {
+        let location = std::path::absolute(copy).unwrap_or_default();
+        let hash = xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes());
+        self.with_setting(&format!("codegen-units={}", 256 + (hash >> 34)))
     }
 
     /// Returns the same packages with the settings for checking them many times in a row.

@@ -1,0 +1,129 @@
+//! Decides which of a student's files count for which tests, for the grader and for
+//! `cargo labs submit`.
+//!
+//! A file that is held for review or does not compile affects only the parts that need it.
+
+pub mod compile;
+pub mod source_text;
+
+use crate::error::CliError;
+use crate::files::Files;
+use crate::forbidden::find_forbidden;
+use crate::points::lab as lab_of;
+use crate::student_files::{Part, StudentFiles};
+use crate::suggest;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The directory that contains Raft's source files.
+pub const RAFT_DIR: &str = "raft/src/";
+
+/// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
+pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b", "lab6c"];
+
+impl StudentFiles {
+    /// Returns the parts whose names start with one of these prefixes. Without any, returns all
+    /// except [`OPTIONAL_PARTS`].
+    ///
+    /// # Errors
+    /// Returns an error if a prefix matches no part.
+    pub fn select_parts(&self, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+        let mut parts: Vec<String> = self.parts.iter().map(|part| part.lab.clone()).collect();
+        let is_unknown = |prefix: &&String| !parts.iter().any(|part| part.starts_with(*prefix));
+        if let Some(unknown) = prefixes.iter().find(is_unknown) {
+            return Err(CliError::usage(suggest::unknown_prefix(unknown, &parts)));
+        }
+        parts.retain(|part| match prefixes {
+            [] => !OPTIONAL_PARTS.contains(&part.as_str()),
+            _ => prefixes.iter().any(|prefix| part.starts_with(prefix)),
+        });
+        Ok(parts)
+    }
+
+    /// Returns the files needed by this part's tests: the part's own files and those of the earlier
+    /// parts it depends on. The optional labs do not depend on each other.
+    pub fn required_files(&self, lab: &str) -> Vec<&str> {
+        let count = self.position(lab).map_or(0, |position| position + 1);
+        let parts = &self.parts[..count];
+        let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
+        let part_files = parts.last().into_iter().flat_map(files_of_part);
+        let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
+
+        let is_prerequisite = |part: &&Part| {
+            !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab)
+        };
+
+        let mut required: Vec<&str> =
+            parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
+        required.retain(|file| {
+            (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
+        });
+
+        required.sort_unstable();
+        required.dedup();
+        required
+    }
+
+    /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no
+    /// other part's files.
+    pub fn project_of(&self, lab: &str) -> Option<&str> {
+        files_of_part(self.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
+    }
+
+    /// Returns the packages in `labs/projects` that have parts.
+    pub fn projects(&self) -> BTreeSet<&str> {
+        self.files().into_iter().filter_map(project_of_file).collect()
+    }
+
+    /// Returns whether this part depends only on Raft's files.
+    pub fn needs_only_raft(&self, lab: &str) -> bool {
+        self.required_files(lab).iter().all(|file| file.starts_with(RAFT_DIR))
+    }
+
+    /// Returns the problem of the first file that a part needs, if any of them has one.
+    pub fn first_problem<'a, T>(
+        &self,
+        lab: &str,
+        problems: &'a BTreeMap<String, T>,
+    ) -> Option<&'a T> {
+        let required = self.required_files(lab);
+        problems
+            .iter()
+            .find(|(path, _)| required.contains(&path.as_str()))
+            .map(|(_, problem)| problem)
+    }
+}
+
+/// Returns whether editing this file of the kit can change a test's result.
+pub fn is_kit_source(path: &str) -> bool {
+    [".rs", ".script", "Cargo.toml"].iter().any(|suffix| path.ends_with(suffix))
+}
+
+/// Returns each construct in these files that needs review, with its location.
+pub(crate) fn review_findings(files: &Files) -> impl Iterator<Item = String> {
+    files.iter().flat_map(|(path, bytes)| {
+        let findings = find_forbidden(path, &String::from_utf8_lossy(bytes));
+        findings.into_iter().map(move |finding| format!("{path}:{finding}"))
+    })
+}
+
+/// Separates the files that use only permitted features from those that need review, giving the
+/// reason for each of the latter.
+pub fn split_held(files: &Files) -> (Files, BTreeMap<String, String>) {
+    let mut held_files = BTreeMap::new();
+    let mut files = files.clone();
+    files.retain(|path, bytes| {
+        let violations = find_forbidden(path, &String::from_utf8_lossy(bytes));
+        let Some(first) = violations.first() else { return true };
+        held_files.insert(path.clone(), format!("held for review: {path}:{first}"));
+        false
+    });
+    (files, held_files)
+}
+
+fn project_of_file(file: &str) -> Option<&str> {
+    file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
+}
+
+fn files_of_part(part: &Part) -> impl Iterator<Item = &str> + Clone {
+    part.files.iter().map(String::as_str)
+}

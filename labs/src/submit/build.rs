@@ -1,0 +1,118 @@
+//! Builds the graded files with the original kit.
+//!
+//! Usually that is the student's own tree, whose build is reused. Otherwise a copy is built, which
+//! shares the unchanged packages with it.
+
+use super::starter_tree::StarterTree;
+use crate::cargo;
+use crate::error::CliError;
+use crate::files::{self, Files};
+use crate::graded::compile::{self, CompileError};
+use crate::graded::{self, source_text};
+use crate::run::{self, Suite};
+use crate::sharing::{self, ModifiedPackages};
+use crate::targets::{self, Workspace};
+use std::collections::BTreeMap;
+use std::process::{Output, Stdio};
+
+/// A copy is inside the starter, so it inherits this file, whose paths are relative to the starter.
+const CARGO_CONFIG: &str = ".cargo/config.toml";
+
+/// The test programs, and the graded files that they do not contain.
+pub(super) struct Built {
+    pub(super) suites: Vec<Suite>,
+    /// The files that the grader would hold for review, each with the reason.
+    pub(super) held: BTreeMap<String, String>,
+    pub(super) compile_errors: BTreeMap<String, CompileError>,
+}
+
+/// Builds the tests of these parts. As in the grader, a file that is held or does not compile is
+/// replaced by its stub, so that the parts that do not need it can be tested.
+pub(super) fn build(
+    workspace: &Workspace,
+    tree: &StarterTree,
+    parts: &[String],
+) -> Result<Built, CliError> {
+    let kit = tree.with_original_kit()?;
+    let (mut files, held) = graded::split_held(&tree.graded);
+    let mut compile_errors: BTreeMap<String, CompileError> = BTreeMap::new();
+    loop {
+        let mut sources = kit.clone();
+        for path in tree.list.all().flat_map(|part| &part.files) {
+            let problem = compile_errors.get(path).map(|error| &error.full).or(held.get(path));
+            let text = files.get(path).cloned().or_else(|| tree.original(path));
+            sources.insert(path.clone(), text.ok_or_else(|| no_stub_error(path, problem))?);
+        }
+
+        let output = compile(workspace, tree, sources, parts)?;
+        let messages = String::from_utf8_lossy(&output.stdout);
+        if output.status.success() {
+            let suites = run::list_suites(targets::binaries(&messages))?;
+            return Ok(Built { suites, held, compile_errors });
+        }
+
+        let errors = compile::errors(&messages);
+        let culprits = compile::culprits(&tree.list, &files, &errors, |path| tree.original(path));
+        if errors.is_empty() || culprits.is_empty() {
+            let first =
+                errors.first().map_or("see Cargo's messages above", |(_, error)| &error.full);
+            return Err(CliError::failed(format!("cannot build the kit: {first}")));
+        }
+        files.retain(|path, _| !culprits.contains_key(path));
+        compile_errors.extend(culprits);
+    }
+}
+
+fn no_stub_error(path: &str, problem: Option<&String>) -> CliError {
+    CliError::failed(format!(
+        "cannot test your code as the grader would: it replaces {path} with the starter's version, \
+         which git does not have. Fix this first:\n{}",
+        problem.map_or("the file is empty or missing", String::as_str)
+    ))
+}
+
+/// Runs Cargo on these sources. Its output has the compiler's messages as JSON.
+fn compile(
+    workspace: &Workspace,
+    tree: &StarterTree,
+    mut sources: Files,
+    parts: &[String],
+) -> Result<Output, CliError> {
+    // The compiler ignores line endings, but does not accept every encoding that the grader does.
+    let is_current = |path: &String, bytes: &Vec<u8>| {
+        tree.current.get(path).is_some_and(|current| {
+            current == bytes
+                || str::from_utf8(current).is_ok()
+                    && source_text::decode(current).0.as_bytes() == bytes
+        })
+    };
+    let differing = sources.iter().filter(|(path, bytes)| !is_current(path, bytes));
+    let differing: Vec<String> =
+        differing.map(|(path, _)| path).chain(&tree.added).cloned().collect();
+    if differing.is_empty() {
+        return cargo_test(workspace, parts, &[]);
+    }
+
+    let root = sharing::copy_directory(&tree.root, "submit")?;
+    sources.remove(CARGO_CONFIG);
+    files::mirror(&sources, &root)?;
+    let paths = differing.iter().map(String::as_str).chain(tree.list.files());
+    let packages = ModifiedPackages::containing(&sources, paths, "'line-tables-only'")?;
+    let packages = packages.distinct_for(&root);
+    packages.copy_mtimes(&sources, &tree.root, &root)?;
+    let copy = Workspace { root, target_directory: Some(targets::directory(&tree.root)) };
+    cargo_test(&copy, parts, packages.arguments())
+}
+
+fn cargo_test(
+    workspace: &Workspace,
+    parts: &[String],
+    settings: &[String],
+) -> Result<Output, CliError> {
+    let mut command = workspace.cargo();
+    command.args(["test", "--no-run", "--test", "labs", "--message-format=json"]).args(settings);
+    for package in workspace.packages(parts)? {
+        command.args(["--package", &package]);
+    }
+    command.stdin(Stdio::null()).stderr(Stdio::inherit()).output().map_err(cargo::spawn_error)
+}

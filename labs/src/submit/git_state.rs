@@ -1,0 +1,51 @@
+//! Finds graded work that a course which collects repositories would not receive. Never contacts a
+//! remote.
+
+use super::starter_tree::StarterTree;
+use crate::git::Git;
+use crate::progress::list;
+
+/// Returns a warning about uncommitted files, and one about commits that are not pushed.
+pub(super) fn warnings(tree: &StarterTree) -> Vec<String> {
+    check(tree).unwrap_or_else(|_| {
+        vec![
+            "Cannot tell whether your work is committed and pushed: git is missing, or finds no \
+             commit here. The archive has all of your work."
+                .to_owned(),
+        ]
+    })
+}
+
+fn check(tree: &StarterTree) -> anyhow::Result<Vec<String>> {
+    let git = Git::at(&tree.root);
+    let graded = tree.list.all().flat_map(|part| &part.files).map(String::as_str);
+    let graded: Vec<&str> = ["--"].into_iter().chain(graded).collect();
+    let paths = |arguments: &[&str]| git.paths(&[arguments, &graded].concat());
+    let mut warnings = Vec::new();
+
+    let mut uncommitted = paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
+    uncommitted.extend(paths(&["ls-files", "--others", "-z"])?);
+    if !uncommitted.is_empty() {
+        warnings.push(format!(
+            "Not committed: {}. The archive has these changes, but your repository does not. Run \
+             `git add --all`, `git commit` and `git push`.",
+            list(uncommitted.iter().map(String::as_str))
+        ));
+    }
+
+    let unpushed = paths(&["log", "-z", "--format=%h", "HEAD", "--not", "--remotes"])?;
+    if git.run(&["remote"])?.is_empty() {
+        warnings.push(
+            "Not pushed: this repository has no remote. If your course collects repositories, add \
+             yours with `git remote add origin URL`, and push."
+                .to_owned(),
+        );
+    } else if !unpushed.is_empty() {
+        warnings.push(format!(
+            "Not pushed: {} with graded work ({}). Run `git push`.",
+            if unpushed.len() == 1 { "a commit" } else { "commits" },
+            list(unpushed.iter().map(String::as_str))
+        ));
+    }
+    Ok(warnings)
+}

@@ -1,0 +1,77 @@
+//! `cargo labs submit`: shows the points that the grader would give, and writes the archive to
+//! upload.
+//!
+//! It chooses files ([`crate::graded`]) and counts points ([`crate::points`]) with the grader's
+//! code. Unlike the grader, it uses no sandbox, and runs all servers in one process. It uploads
+//! nothing and changes no source file.
+
+mod archive;
+mod build;
+mod git_state;
+mod report;
+mod runs;
+pub mod starter_tree;
+
+use crate::cli::SubmitArguments;
+use crate::error::CliError;
+use crate::graded;
+use crate::layout::paragraph;
+use crate::targets::{self, Workspace};
+use anyhow::Context;
+use labrpc::atomic;
+use scenario::last_result::SEEDS;
+use starter_tree::StarterTree;
+use std::hash::{BuildHasher, RandomState};
+use std::process::ExitCode;
+
+/// The archive's default name. It is in the build directory, which git and the grader ignore, so an
+/// old archive is never graded in place of newer work.
+const ARCHIVE: &str = "submission.zip";
+
+/// Runs the command.
+pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
+    let workspace = Workspace::current()?;
+    let tree = StarterTree::read(&workspace.root).map_err(CliError::usage)?;
+    let parts = select_parts(&tree, &arguments.parts)?;
+
+    // First, so that a student can hand in on time even if the tests cannot run.
+    let default_path = || targets::directory(&workspace.root).join(ARCHIVE);
+    let path = arguments.out.clone().unwrap_or_else(default_path);
+    let result = std::fs::create_dir_all(path.parent().unwrap_or(&path)).and_then(|()| {
+        atomic::write(&path, &archive::zip(&tree.graded), atomic::Options::default())
+    });
+    result.with_context(|| format!("cannot write {}", path.display())).map_err(CliError::usage)?;
+
+    let first_fresh = SEEDS + RandomState::new().hash_one(()) % 1_000_000;
+    let fresh = first_fresh..first_fresh.saturating_add(arguments.fresh_seeds);
+    let outcome = build::build(&workspace, &tree, &parts)
+        .and_then(|built| runs::run(&built, &tree.list, &parts, fresh));
+    if let Ok(results) = &outcome {
+        println!("{}", report::render(results));
+    }
+
+    let held = graded::review_findings(&tree.graded).map(|finding| {
+        format!("The grader will hold the tests that need this file for review: {finding}.")
+    });
+    for warning in held.chain(tree.warnings()).chain(git_state::warnings(&tree)) {
+        println!("{}\n", paragraph(&warning, "warning: ", "  "));
+    }
+    let shown = path.strip_prefix(&workspace.root).unwrap_or(&path).display();
+    println!("Wrote {shown} with the graded files of all parts.");
+    println!("Nothing was uploaded: your instructor says where to hand it in.");
+    Ok(ExitCode::from(u8::from(!outcome?.has_full_points())))
+}
+
+/// Returns the parts to test. By default, these are the grader's, and the optional ones that the
+/// student has started.
+fn select_parts(tree: &StarterTree, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+    let mut parts = tree.list.select_parts(prefixes)?;
+    for part in tree.list.parts.iter().filter(|_| prefixes.is_empty()) {
+        let is_started = part.files.iter().any(|path| tree.is_changed(path));
+        if is_started && !parts.contains(&part.lab) {
+            parts.push(part.lab.clone());
+        }
+    }
+    parts.sort_by_key(|part| tree.list.position(part).ok());
+    Ok(parts)
+}

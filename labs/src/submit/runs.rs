@@ -1,0 +1,129 @@
+//! Runs each test with the usual seeds and, if it passes, with fresh ones.
+
+use super::build::Built;
+use crate::error::CliError;
+use crate::points::{self, ScoredPart, Status, Test, TestResult};
+use crate::run::default_jobs;
+use crate::student_files::StudentFiles;
+use crate::targets::{Binary, Request, Seeds, Termination, Traces};
+use indicatif::ProgressBar;
+use scenario::last_result::SEEDS;
+use scenario::line::{Listed, RunLine, RunVerdict};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+/// How long a program may run without a result. It is the grader's default.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Parts in course order, each with its results.
+type ResultsByPart = Vec<(String, Vec<TestResult>)>;
+
+/// The results of the tested parts.
+pub(super) struct Results {
+    usual: ResultsByPart,
+    /// The results of the usual and the fresh seeds together.
+    all: ResultsByPart,
+    pub(super) fresh_seeds: Range<u64>,
+}
+
+impl Results {
+    /// Returns the scores with the usual seeds, and with the fresh ones in addition.
+    pub(super) fn scores(&self) -> [Vec<ScoredPart<'_>>; 2] {
+        [&self.usual, &self.all].map(|parts| {
+            points::score(parts.iter().map(|(name, results)| (name.as_str(), &results[..])))
+        })
+    }
+
+    pub(super) fn has_full_points(&self) -> bool {
+        let [_, all] = self.scores();
+        all.iter().map(ScoredPart::points).all(|score| score.points == score.max)
+    }
+}
+
+/// Runs the tests of these parts.
+pub(super) fn run(
+    built: &Built,
+    list: &StudentFiles,
+    parts: &[String],
+    fresh_seeds: Range<u64>,
+) -> Result<Results, CliError> {
+    let spinner = ProgressBar::new_spinner();
+    spinner.enable_steady_tick(Duration::from_millis(100));
+    let mut results = Results { usual: Vec::new(), all: Vec::new(), fresh_seeds };
+    for part in parts {
+        spinner.set_message(format!("testing {part}"));
+        let (mut usual, mut all) = (Vec::new(), Vec::new());
+        for suite in &built.suites {
+            let tests: Vec<&Listed> =
+                suite.scenarios.iter().filter(|test| test.part == *part).collect();
+            let blocked = tests.iter().map(|test| blocked_result(built, list, &Test::from(*test)));
+            let first = match blocked.collect() {
+                Some(blocked) => blocked,
+                None => run_tests(&suite.binary, &tests, 0..SEEDS)?,
+            };
+
+            let passed = tests.iter().zip(&first).filter(|(_, last)| last.status == Status::Passed);
+            let again: Vec<&Listed> =
+                passed.map(|(test, _)| *test).filter(|test| test.seeded).collect();
+            let second = run_tests(&suite.binary, &again, results.fresh_seeds.clone())?;
+            let latest = |result: &TestResult| {
+                second.iter().find(|other| other.test == result.test).unwrap_or(result).clone()
+            };
+            all.extend(first.iter().map(latest));
+            usual.extend(first);
+        }
+        results.usual.push((part.clone(), usual));
+        results.all.push((part.clone(), all));
+    }
+    spinner.finish_and_clear();
+    Ok(results)
+}
+
+/// Returns the result of a test that needs a file that is held or does not compile.
+fn blocked_result(built: &Built, list: &StudentFiles, test: &Test) -> Option<TestResult> {
+    match list.first_problem(&test.part, &built.held) {
+        Some(reason) => Some(TestResult::not_passed(test, Status::NotGraded, reason)),
+        None => Some(list.first_problem(&test.part, &built.compile_errors)?.to_result(test)),
+    }
+}
+
+/// Returns one result per test. If the program crashes or hangs, each test runs by itself.
+fn run_tests(
+    program: &Binary,
+    tests: &[&Listed],
+    seeds: Range<u64>,
+) -> Result<Vec<TestResult>, CliError> {
+    if tests.is_empty() || seeds.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = Request {
+        names: tests.iter().map(|test| test.name.clone()).collect(),
+        seeds: Seeds::RangeUntilFailure(seeds.start, seeds.end),
+        jobs: default_jobs(),
+        traces: Traces::Never,
+    };
+    let mut deciding_runs: BTreeMap<String, RunLine> = BTreeMap::new();
+    let termination = program.run_within(&request, Some(IDLE_TIMEOUT), |line| {
+        if deciding_runs.get(&line.scenario).is_none_or(|old| old.verdict == RunVerdict::Pass) {
+            deciding_runs.insert(line.scenario.clone(), line);
+        }
+    })?;
+
+    let mut results = Vec::new();
+    for listed in tests {
+        let test = Test::from(*listed);
+        let not_graded = |reason: &str| TestResult::not_passed(&test, Status::NotGraded, reason);
+        match (deciding_runs.get(&test.name), &termination) {
+            (Some(line), _)
+                if line.verdict != RunVerdict::Pass || termination == Termination::Finished =>
+            {
+                results.push(TestResult::from_run(&test, line));
+            }
+            _ if tests.len() > 1 => results.extend(run_tests(program, &[listed], seeds.clone())?),
+            (_, Termination::Crashed(message)) => results.push(not_graded(message)),
+            _ => results.push(not_graded("the test returned no result")),
+        }
+    }
+    Ok(results)
+}

@@ -1,0 +1,158 @@
+//! A student's starter, divided into the graded files and the kit.
+//!
+//! `labs/kit.toml` has only the hashes of the original files. Their contents come from the git
+//! history, and are used only if the hash matches.
+
+use crate::files::{self, Files};
+use crate::git::Git;
+use crate::graded::{self, source_text};
+use crate::progress::list;
+use crate::student_files::{self, StudentFiles};
+use crate::upgrade::kit_record::{self, KitRecord};
+use anyhow::{Context, anyhow};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// A starter as the student has changed it.
+#[derive(Debug)]
+pub struct StarterTree {
+    /// Its root directory.
+    pub root: PathBuf,
+    /// The list of student files.
+    pub list: StudentFiles,
+    /// The graded files, as the grader reads them. It uses the stub for an empty or missing one.
+    pub graded: Files,
+    /// The kit's sources that the student has edited or deleted.
+    pub edited: Vec<String>,
+    /// The sources that the student has added to the labs' crates.
+    pub added: Vec<String>,
+    /// The current contents of the starter's files.
+    pub(super) current: Files,
+    record: KitRecord,
+}
+
+impl StarterTree {
+    /// Reads the starter at `root`.
+    ///
+    /// # Errors
+    /// Returns an error if it is not a starter, or a file cannot be read.
+    pub fn read(root: &Path) -> anyhow::Result<StarterTree> {
+        let path = kit_record::PATH;
+        let record = tracecheck::text::read(&root.join(path)).map_err(|error| {
+            anyhow!(
+                "cannot read {path}, which lists the starter's original files: {error}. Run this \
+                 command in a starter; if this is one, run `git restore {path}`"
+            )
+        })?;
+        let record = KitRecord::parse(&record).map_err(|error| anyhow!("{path} {error}"))?;
+        let current = files::read(root, record.files.keys().cloned())?;
+
+        // A file is not graded just because a student adds it to the list.
+        let original_list = find_original(root, &record, &current, student_files::PATH);
+        let list = match original_list {
+            Some(bytes) => StudentFiles::parse(&source_text::decode(&bytes).0)?,
+            None => StudentFiles::load(root)?,
+        };
+        let own: BTreeSet<&String> = list.all().flat_map(|part| &part.files).collect();
+        let graded = own.iter().filter_map(|path| {
+            let text = source_text::decode(current.get(*path)?).0;
+            (!text.trim().is_empty()).then(|| ((*path).clone(), text.into_bytes()))
+        });
+        let graded = graded.collect();
+
+        let is_source = |path: &str| path == student_files::PATH || graded::is_kit_source(path);
+        let edited = record.files.iter().filter(|(path, hash)| {
+            is_source(path) && !own.contains(path) && !has_hash(current.get(*path), hash)
+        });
+        let edited = edited.map(|(path, _)| path.clone()).collect();
+        let added = added_sources(root, &own, &record);
+        Ok(StarterTree { root: root.to_owned(), list, graded, edited, added, current, record })
+    }
+
+    /// Returns whether a file differs from the one that was handed out.
+    pub(super) fn is_changed(&self, path: &str) -> bool {
+        self.record.files.get(path).is_some_and(|hash| !has_hash(self.current.get(path), hash))
+    }
+
+    /// Returns a file as it was handed out, or `None` if neither the tree nor git has it.
+    pub(super) fn original(&self, path: &str) -> Option<Vec<u8>> {
+        find_original(&self.root, &self.record, &self.current, path)
+    }
+
+    /// Returns the starter's files with the edits to the kit undone.
+    ///
+    /// # Errors
+    /// Returns an error if an original is not available.
+    pub fn with_original_kit(&self) -> anyhow::Result<Files> {
+        let mut files = self.current.clone();
+        for path in &self.edited {
+            let original = self.original(path).with_context(|| {
+                format!(
+                    "cannot test your code as the grader would: {path} belongs to the kit and has \
+                     changed, and git does not have the original. Copy it from your course's \
+                     starter, and run this command again"
+                )
+            })?;
+            files.insert(path.clone(), original);
+        }
+        Ok(files)
+    }
+
+    /// Returns a sentence about each kind of work that will not be graded.
+    pub fn warnings(&self) -> Vec<String> {
+        let is_missing = |path: &&str| !self.graded.contains_key(*path);
+        let missing: Vec<String> =
+            self.list.files().into_iter().filter(is_missing).map(str::to_owned).collect();
+        let kinds = [
+            (&self.edited, "Your edits to the kit are not graded"),
+            (&self.added, "Files that you add are not graded"),
+            (&missing, "The grader uses the stubs for empty or missing files"),
+        ];
+        let found = kinds.into_iter().filter(|(paths, _)| !paths.is_empty());
+        found
+            .map(|(paths, text)| format!("{text}: {}.", list(paths.iter().map(String::as_str))))
+            .collect()
+    }
+}
+
+/// Line endings do not count, because git and editors convert them.
+fn has_hash(bytes: Option<&Vec<u8>>, hash: &str) -> bool {
+    bytes.is_some_and(|bytes| {
+        kit_record::hash(bytes) == hash
+            || kit_record::hash(source_text::decode(bytes).0.as_bytes()) == hash
+    })
+}
+
+fn find_original(root: &Path, record: &KitRecord, current: &Files, path: &str) -> Option<Vec<u8>> {
+    let hash = record.files.get(path)?;
+    if has_hash(current.get(path), hash) {
+        return current.get(path).cloned();
+    }
+
+    let git = Git::at(root);
+    let commits = git.run(&["log", "--all", "--full-history", "--format=%H", "--", path]).ok()?;
+    // Oldest first, because the original usually is.
+    let mut versions = commits.lines().rev().flat_map(|commit| {
+        let text =
+            git.run(&["cat-file", "blob", &format!("{commit}:./{path}")]).unwrap_or_default();
+        // `Git::run` removes the final line breaks.
+        ["\n", "", "\n\n"].map(|end| format!("{text}{end}").into_bytes())
+    });
+    versions.find(|bytes| has_hash(Some(bytes), hash))
+}
+
+/// Returns the Rust files that could be compiled into the crates of these graded files, but that
+/// the starter did not contain.
+fn added_sources(root: &Path, graded: &BTreeSet<&String>, record: &KitRecord) -> Vec<String> {
+    let crates: BTreeSet<&str> =
+        graded.iter().filter_map(|path| Some(path.split_once("/src/")?.0)).collect();
+    let mut added = Vec::new();
+    for folder in crates {
+        let sources = files::paths_below(&root.join(folder).join("src")).unwrap_or_default();
+        added.extend(sources.into_iter().map(|path| format!("{folder}/src/{path}")));
+        added.extend(Some(format!("{folder}/build.rs")).filter(|path| root.join(path).is_file()));
+    }
+    added.retain(|path| path.ends_with(".rs") && !record.files.contains_key(path));
+    added.sort();
+    added
+}
