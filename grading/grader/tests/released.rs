@@ -61,7 +61,8 @@ pub(crate) fn a_released_class_keeps_its_tests_and_points() {
         let student = json!({ "id": "ana", "parts": { &part: { "terms": conditions, "files": "", "results": results } } });
         let student: Student = serde_json::from_value(student).expect("it is readable");
         let added = OriginalTests::from_results(&[student]).restore(&mut current_tests);
-        assert!(added.iter().all(|name| name.ends_with("_adversary")), "{added:?}");
+        let is_new = |name: &String| !stored.points.contains_key(name);
+        assert!(added.iter().all(is_new), "{added:?}");
         let points_by_number = |tests: &[Listed]| {
             Vec::from_iter(
                 tests.iter().map(|test| (test.name[..part.len() + 3].to_owned(), test.points)),

@@ -1,7 +1,7 @@
 //! Turns test results into grades, and stores them.
 //!
-//! `record` defines the results and `store` their files. `gradebook` combines them with the rubric, each
-//! `member`'s `attempts`, late days and adjustments, and `summary` and `spreadsheet` write the
+//! `record` defines the results and `store` their files. `gradebook` combines them with the rubric,
+//! each `member`'s `attempts`, late days and adjustments, and `summary` and `spreadsheet` write the
 //! outcome.
 
 pub mod attempts;

@@ -13,7 +13,7 @@
 //!
 //! [points]
 //! lab2b = 40                                  # a lab or a part: distributed over its tests in proportion to the default points
-//! lab2b_05_figure8 = 5                        # a test; with 0, it neither earns nor deducts points
+//! lab2b_05_figure8 = 5                        # a test; with 0, it deducts nothing
 //!
 //! [limits]
 //! seconds = 60                                # time without a result, after which a test is not graded

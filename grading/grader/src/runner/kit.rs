@@ -111,8 +111,8 @@ impl Kit {
     }
 
     /// Returns those of a submission's files that can change this part's results: all in the crates
-    /// of its [required files](StudentFiles::required_files). A function may call a helper in a later
-    /// part's file.
+    /// of its [required files](StudentFiles::required_files). A function may call a helper in a
+    /// later part's file.
     pub fn inputs_of(&self, lab: &str, files: &Files) -> Files {
         let crate_of = |path: &str| path.split_once("/src/").map(|(folder, _)| folder.to_owned());
         let crates: Vec<_> =

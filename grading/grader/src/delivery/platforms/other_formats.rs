@@ -33,7 +33,8 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     }
     let tests = row.student.results().map(|result| {
         let (name, output) = visible_details(result, hidden);
-        json!({ "name": name, "points": result.score(), "max_points": result.worth, "output": output })
+        let points = result.score();
+        json!({ "name": name, "points": points, "max_points": result.worth, "output": output })
     });
     let tests = tests.chain(corrections(row, hidden).into_iter().map(|correction| {
         json!({ "name": correction.name, "points": correction.points, "max_points": 0.0 })
