@@ -38,7 +38,7 @@ impl StarterTree {
     /// Returns an error if it is not a starter, or a file cannot be read.
     pub fn read(root: &Path) -> anyhow::Result<StarterTree> {
         let path = kit_record::PATH;
-        let record = tracecheck::text::read(&root.join(path)).map_err(|error| {
+        let record = tracecheck::text::read(root.join(path)).map_err(|error| {
             anyhow!(
                 "cannot read {path}, which lists the starter's original files: {error}. Run this \
                  command in a starter; if this is one, run `git restore {path}`"
