@@ -9,7 +9,7 @@ use grader::cli::{Cli, Command};
 use grader::commands::regrade::Regrade;
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{
-    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab,
+    GradingConditions, PartResult, Scoring, Seeds, Status, Student, Test, TestResult, lab,
 };
 use grader::grades::store::Store;
 use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
@@ -35,6 +35,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         seeds: Seeds { first: 0, count: 10, secret: false },
         solved: None,
         setup: String::new(),
+        scoring: Scoring::Deductions,
     };
     let tests = [test("lab2a_01_first", 10.0), test("lab2a_02_second", 2.5)];
     let to_result = |(test, status): (&Test, Status)| match status {
@@ -86,10 +87,10 @@ fn data_loss_halves_the_points_of_one_part() {
     alice.set_ceilings(None);
     assert_eq!(points_of(&alice), [6.25, 10.0, 10.0]);
     assert_eq!(alice.points("lab2").points, 26.25);
-    // A second bug in a later part, and a course that sets its own cap.
+    // A second bug in the same lab, and a course that sets its own cap.
     let mut bob = failing_student([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
     bob.set_ceilings(Some(0.2));
-    assert_eq!(points_of(&bob), [10.0, 2.5, 2.5]);
+    assert_eq!(points_of(&bob), [10.0, 2.5, 10.0]);
     bob.set_ceilings(Some(1.0));
     assert_eq!((points_of(&bob), bob.is_limited()), ([10.0; 3], false));
 }
@@ -414,15 +415,17 @@ fn the_example_bugs_apply_to_the_solution() {
 #[test]
 fn each_part_needs_the_files_of_its_prerequisites() {
     let kit = kit();
-    assert_eq!(kit.required_files("lab2a"), ["raft/src/core/election.rs"]);
-    assert!(kit.needs_only_raft("lab2d") && !kit.needs_only_raft("lab3a"));
-    assert!(kit.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
-    assert!(kit.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
+    assert_eq!(kit.student_files.required_files("lab2a"), ["raft/src/core/election.rs"]);
+    assert!(
+        kit.student_files.needs_only_raft("lab2d") && !kit.student_files.needs_only_raft("lab3a")
+    );
+    assert!(kit.student_files.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
+    assert!(kit.student_files.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
     let membership = "raft/src/core/membership.rs";
-    assert!(kit.required_files("lab4b").contains(&membership));
-    assert!(!kit.required_files("lab5").contains(&membership));
-    assert!(!kit.required_files("lab6c").contains(&"raft/wal/src/recover.rs"));
-    assert!(kit.required_files("lab6c").contains(&"kvclient/src/shards/assign.rs"));
+    assert!(kit.student_files.required_files("lab4b").contains(&membership));
+    assert!(!kit.student_files.required_files("lab5").contains(&membership));
+    assert!(!kit.student_files.required_files("lab6c").contains(&"raft/wal/src/recover.rs"));
+    assert!(kit.student_files.required_files("lab6c").contains(&"kvclient/src/shards/assign.rs"));
     let released = kit.released_raft(Some("lab2b")).expect("the part exists");
     assert_eq!(
         released.keys().collect::<Vec<_>>(),
@@ -436,10 +439,10 @@ fn custom_core_replaces_the_guided_core() {
     let kit = kit();
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
     let open_style = kit.for_files(&files).expect("the open style exists");
-    assert_eq!(open_style.required_files("lab2b"), [OWN_CORE]);
+    assert_eq!(open_style.student_files.required_files("lab2b"), [OWN_CORE]);
     assert!(
-        open_style.needs_only_raft("lab2d")
-            && open_style.required_files("lab3a").contains(&OWN_CORE)
+        open_style.student_files.needs_only_raft("lab2d")
+            && open_style.student_files.required_files("lab3a").contains(&OWN_CORE)
     );
     assert!(open_style.released_raft(Some("lab2d")).expect("the part exists").is_empty());
     assert!(!open_style.starter.contains_key("raft/src/core/election.rs"));

@@ -73,7 +73,7 @@ impl KitArtifacts {
 
         let mut listed_tests = Vec::new();
         // Building the service tests here saves time for the first submission.
-        let projects = kit.projects().into_iter().map(Product::Project);
+        let projects = kit.student_files.projects().into_iter().map(Product::Project);
         for product in [crate::runner::workshop::JUDGE, SERVICE].into_iter().chain(projects) {
             let build = workshop.build(kit, &Files::new(), product)?;
             if let Some(reason) = build.abort_reason {
@@ -109,13 +109,7 @@ impl KitArtifacts {
 
     /// Returns the tests with the course's default points.
     pub fn tests(&self) -> Vec<Test> {
-        let test = |test: &Listed| Test {
-            name: test.name.clone(),
-            part: test.part.clone(),
-            points: f64::from(test.points),
-            description: test.sentence.clone(),
-        };
-        self.listed_tests.iter().map(test).collect()
+        self.listed_tests.iter().map(Test::from).collect()
     }
 
     /// Returns the reference's running times if it has passed all tests under these conditions on

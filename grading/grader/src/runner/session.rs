@@ -4,14 +4,16 @@ use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
-use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::grades::record::{
+    GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
+};
 use crate::grades::store::{Store, hash};
 use crate::intake::SubmissionTime;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
 use crate::runner::earlier;
-use crate::runner::kit::{Kit, OPTIONAL_PARTS};
-use crate::runner::original_tests::OriginalTests;
+use crate::runner::kit::Kit;
+use crate::runner::original_tests::{OriginalTests, original_scoring};
 use crate::runner::prepared::{KitArtifacts, PartConditions};
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::submission::{Grader, SubmittedFiles};
@@ -21,7 +23,6 @@ use crate::sandbox::{Level, Sandbox};
 use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;
-use labs::suggest;
 use labs::upgrade::kit_record;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -31,7 +32,7 @@ use std::time::Duration;
 /// Options for a grading run.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Prefixes of the parts to grade. If empty, all parts except [`OPTIONAL_PARTS`] are graded.
+    /// Prefixes of the parts to grade. If empty, all parts except the optional ones are graded.
     pub parts: Vec<String>,
     /// The number of submissions to grade in parallel.
     pub jobs: Option<NonZeroUsize>,
@@ -47,18 +48,7 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let known_parts = kit.part_names();
-        let is_selected = |part_name: &&String| match &self.parts[..] {
-            [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
-            parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
-        };
-
-        let is_unknown =
-            |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
-        if let Some(unknown) = self.parts.iter().find(is_unknown) {
-            return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
-        }
-
+        let parts = kit.student_files.select_parts(&self.parts)?;
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
@@ -67,7 +57,7 @@ impl Options {
             ))
         })?;
 
-        Ok((known_parts.iter().filter(is_selected).cloned().collect(), sandbox))
+        Ok((parts, sandbox))
     }
 }
 
@@ -93,6 +83,8 @@ pub struct PreparedKit {
     pub parts: Vec<String>,
     /// The resource limits for students' programs.
     pub limits: CourseLimits,
+    /// The rules of the parts that this class has been graded on before.
+    scoring: BTreeMap<String, Scoring>,
     options: Options,
     workshop: Workshop,
     bar: ProgressBar,
@@ -138,14 +130,16 @@ impl PreparedKit {
             artifacts,
             parts,
             limits: CourseLimits::default(),
+            scoring: BTreeMap::new(),
             options,
             workshop,
             bar,
         })
     }
 
-    /// Restricts the run to the tests that these students were originally graded on.
+    /// Restricts the run to the tests and rules that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
+        self.scoring = original_scoring(graded);
         let mut added_tests =
             OriginalTests::from_results(graded).restore(&mut self.artifacts.listed_tests);
         added_tests.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
@@ -159,7 +153,8 @@ impl PreparedKit {
 
     /// Returns the conditions under which a part is graded.
     pub fn conditions(&self, part: &str, seeds: &SeedsByPart) -> GradingConditions {
-        let solved = self.options.solved.clone().filter(|_| !self.kit.needs_only_raft(part));
+        let solved =
+            self.options.solved.clone().filter(|_| !self.kit.student_files.needs_only_raft(part));
         let released = self
             .kit
             .inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
@@ -177,6 +172,7 @@ impl PreparedKit {
             seeds: seeds.for_part(part),
             solved: solved.filter(|_| !released.is_empty()),
             setup: kit_record::hash(setup.as_bytes()),
+            scoring: self.scoring.get(part).copied().unwrap_or(Scoring::Deductions),
         }
     }
 
@@ -187,7 +183,7 @@ impl PreparedKit {
     pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<(), CliError> {
         let conditions =
             self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
-        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar } = self;
+        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar, .. } = self;
         workshop.limits = limits;
 
         let mut tests = artifacts.tests();

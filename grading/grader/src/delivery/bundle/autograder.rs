@@ -9,7 +9,9 @@ use super::{BundleConfig, CONFIG_FILE, hosts, metadata};
 use crate::delivery::cli::{BundledArguments, Host};
 use crate::delivery::platforms::other_formats;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::grades::record::{
+    GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
+};
 use crate::grades::store::hash;
 use crate::grades::summary;
 use crate::intake::Submission;
@@ -105,7 +107,8 @@ fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     let workshop = Workshop::acquire(root, &sandbox(config)?)?;
     let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     // On other platforms, assignments with other parts share the image.
-    if config.host != Host::Gradescope || config.parts.keys().any(|part| kit.needs_only_raft(part))
+    if config.host != Host::Gradescope
+        || config.parts.keys().any(|part| kit.student_files.needs_only_raft(part))
     {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }
@@ -267,6 +270,7 @@ fn initial_results(
             seeds: config.parts[&test.part],
             solved: config.solved.clone(),
             setup: String::new(),
+            scoring: Scoring::Deductions,
         };
         let files = hash(&submission.files);
         let notes = submission.notes.clone();
