@@ -28,6 +28,7 @@ pub mod handlers;
 mod limits;
 mod live_machine;
 mod machine;
+mod own_state;
 mod replica;
 mod server;
 mod service;

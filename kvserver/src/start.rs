@@ -57,22 +57,10 @@ pub struct Shared {
     pub(crate) own: <KvServer as HasOwnState>::OwnState,
 }
 
-/// Finds the type of `Shared::own`. Solutions written for released kits do not define `OwnState`. A
-/// name that is imported into a block hides the one outside it, and a glob import may find nothing.
+/// Names the type of `Shared::own`, which `own_state` finds.
 pub(crate) trait HasOwnState {
     type OwnState;
 }
-
-#[allow(dead_code, reason = "used only if `server.rs` has no such type")]
-type OwnState = ();
-
-const _: () = {
-    #[allow(unused_imports, reason = "`server.rs` may have nothing to import")]
-    use crate::server::*;
-    impl HasOwnState for KvServer {
-        type OwnState = OwnState;
-    }
-};
 
 impl Deref for KvServer {
     type Target = Shared;

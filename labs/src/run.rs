@@ -93,10 +93,10 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
                 let last = LastResult {
                     scenario: row.scenario.name.clone(),
                     failed: failure.map(|run| run.seed),
-                    cause: failure.and_then(|run| run.cause.clone()),
-                    key: failure.and_then(|run| run.key.clone()),
                     built_ms,
                 };
+                let cause = failure.and_then(|run| run.cause.clone());
+                let last = last.explained(cause, failure.and_then(|run| run.key.clone()));
                 // Ignore errors: the result has already been printed.
                 let _ = last.save(&directory);
             }

@@ -28,12 +28,6 @@ pub struct LastResult {
     pub scenario: String,
     /// The first seed that failed. `None` if all passed.
     pub failed: Option<u64>,
-    /// Why that seed failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<Cause>,
-    /// See [`RunLine::key`](crate::line::RunLine::key).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
     /// When the test program was built, in milliseconds since the Unix epoch. Later changes to the
     /// code were not tested.
     pub built_ms: u64,
@@ -47,7 +41,43 @@ pub fn built_ms(program: &Path) -> u64 {
     age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX))
 }
 
+/// A [`LastResult`] with the cause of its failure, which decides what the failure costs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExplainedResult {
+    /// The result.
+    #[serde(flatten)]
+    pub result: LastResult,
+    /// Why the run failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+    /// See [`RunLine::key`](crate::line::RunLine::key).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
 impl LastResult {
+    /// Adds the cause of the failure and its key.
+    pub fn explained(self, cause: Option<Cause>, key: Option<String>) -> ExplainedResult {
+        ExplainedResult { result: self, cause, key }
+    }
+
+    /// Like [`ExplainedResult::save`], without a cause.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be written.
+    pub fn save(&self, directory: &Path) -> io::Result<()> {
+        self.clone().explained(None, None).save(directory)
+    }
+
+    /// Like [`ExplainedResult::load_all`], without the causes.
+    pub fn load_all(directory: &Path) -> BTreeMap<String, LastResult> {
+        let all = ExplainedResult::load_all(directory);
+        all.into_iter().map(|(name, last)| (name, last.result)).collect()
+    }
+}
+
+impl ExplainedResult {
     /// Writes the result to `directory`, the trace directory.
     ///
     /// # Errors
@@ -55,24 +85,24 @@ impl LastResult {
     pub fn save(&self, directory: &Path) -> io::Result<()> {
         let results_dir = directory.join(DIRECTORY);
         std::fs::create_dir_all(&results_dir)?;
-        let path = results_dir.join(format!("{}.json", self.scenario));
+        let path = results_dir.join(format!("{}.json", self.result.scenario));
         let options = atomic::Options { is_private: false, is_shared: true };
         atomic::write(&path, &serde_json::to_vec(self)?, options)
     }
 
     /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.
-    pub fn load_all(directory: &Path) -> BTreeMap<String, LastResult> {
+    pub fn load_all(directory: &Path) -> BTreeMap<String, ExplainedResult> {
         let files = std::fs::read_dir(directory.join(DIRECTORY)).into_iter().flatten().flatten();
         let texts = files
             .filter(|file| file.path().extension().is_some_and(|extension| extension == "json"))
             .filter_map(|file| std::fs::read_to_string(file.path()).ok());
-        let results = texts.filter_map(|text| serde_json::from_str::<LastResult>(&text).ok());
-        let mut results: Vec<LastResult> = results.collect();
+        let results = texts.filter_map(|text| serde_json::from_str::<ExplainedResult>(&text).ok());
+        let mut results: Vec<ExplainedResult> = results.collect();
         // There can be an older one under the scenario's former name.
-        results.sort_by_key(|result| result.built_ms);
+        results.sort_by_key(|last| last.result.built_ms);
         results
             .into_iter()
-            .map(|result| (crate::current_name(&result.scenario).to_owned(), result))
+            .map(|last| (crate::current_name(&last.result.scenario).to_owned(), last))
             .collect()
     }
 }

@@ -146,10 +146,10 @@ fn save_result(scenario: &Scenario, failure: Option<(u64, &JudgedRun)>) {
     let last = LastResult {
         scenario: scenario.name.to_owned(),
         failed: failure.map(|(seed, _)| seed),
-        cause: failure.and_then(|(_, run)| run.cause.clone()),
-        key: failure.and_then(|(_, run)| run.key.clone()),
         built_ms,
     };
+    let (cause, key) = failure.map(|(_, run)| (run.cause.clone(), run.key.clone())).unzip();
+    let last = last.explained(cause.flatten(), key.flatten());
     // The test result stands even if it cannot be saved.
     let _ = last.save(&trace_file::directory());
 }

@@ -11,7 +11,7 @@ use crate::hint_files::{self, PartHints};
 use crate::points::{self, Status, TestResult};
 use crate::student_files::{self, Part, StudentFiles};
 use crate::targets::{self, Workspace, built};
-use scenario::last_result::{LastResult, built_ms};
+use scenario::last_result::{ExplainedResult, built_ms};
 use scenario::line::{Cause, CauseKind, Listed};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -177,7 +177,16 @@ impl PartProgress {
         if let Some(test) = self.failed().next() {
             return NextTask::Fix(self, test);
         }
-        if self.passed().count() < self.tests.len() { NextTask::Run(self) } else { NextTask::Done }
+        if self.needs_run() { NextTask::Run(self) } else { NextTask::Done }
+    }
+
+    /// Returns whether the code has changed since any of the results.
+    pub fn is_stale(&self) -> bool {
+        self.tests.iter().any(|test| test.is_stale)
+    }
+
+    fn needs_run(&self) -> bool {
+        self.passed().count() < self.tests.len() || self.is_stale()
     }
 }
 
@@ -191,7 +200,7 @@ impl Course {
         let root = &workspace.root;
         let list = StudentFiles::load(root)?;
         let target = targets::directory(root);
-        let last = LastResult::load_all(&targets::results_directory(&target));
+        let last = ExplainedResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);
         let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
             .unwrap_or_default();
@@ -219,11 +228,7 @@ impl Course {
         in_progress
             .or_else(|| self.parts[first_unstarted..].iter().find(is_open))
             .or_else(|| self.parts.iter().find(is_open))
-            .or_else(|| {
-                self.parts
-                    .iter()
-                    .find(|part| !part.is_provided && part.passed().count() < part.tests.len())
-            })
+            .or_else(|| self.parts.iter().find(|part| !part.is_provided && part.needs_run()))
     }
 
     /// Returns the parts that the student has started and that have no stub left. In the open
@@ -315,7 +320,7 @@ fn tests(
     part: &Part,
     hints: &PartHints,
     scenarios: &BTreeMap<String, (Listed, u64)>,
-    last: &BTreeMap<String, LastResult>,
+    last: &BTreeMap<String, ExplainedResult>,
 ) -> Vec<Test> {
     let in_part = scenarios.values().filter(|(listed, _)| listed.part == part.lab);
     let mut names: Vec<&String> = in_part.map(|(listed, _)| &listed.name).collect();
@@ -331,13 +336,13 @@ fn tests(
             name: name.clone(),
             description: listed.map(|listed| listed.sentence.clone()),
             points: listed.map(|listed| listed.points),
-            result: match last {
+            result: match last.map(|last| last.result.failed) {
                 None => Outcome::Unknown,
-                Some(LastResult { failed: None, .. }) => Outcome::Passed,
-                Some(LastResult { failed: Some(seed), .. }) => Outcome::Failed(*seed),
+                Some(None) => Outcome::Passed,
+                Some(Some(seed)) => Outcome::Failed(seed),
             },
             cause: last.and_then(|last| Some((last.cause.clone()?, last.key.clone()))),
-            is_stale: last.is_some_and(|last| modified_ms > last.built_ms),
+            is_stale: last.is_some_and(|last| modified_ms > last.result.built_ms),
         }
     };
     names.into_iter().map(to_test).collect()

@@ -36,7 +36,7 @@ pub fn main(arguments: &ProgressArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     if arguments.run {
-        let started = course.parts.iter().filter(|part| part.is_started());
+        let started = course.parts.iter().filter(|part| part.is_started() || part.is_stale());
         let started: Vec<String> = started.map(|part| part.lab.clone()).collect();
         if !started.is_empty() {
             run::run_quietly(&workspace, &started)?;
@@ -59,7 +59,8 @@ pub fn render(course: &Course) -> String {
 }
 
 fn table(course: &Course) -> String {
-    let mut rows = vec![["part", "functions written", "tests passed", "points"].map(str::to_owned)];
+    let mut rows =
+        vec![["part", "functions written", "tests passed", "points", ""].map(str::to_owned)];
     let results: Vec<_> = course.parts.iter().map(PartProgress::results).collect();
     let known = course.parts.iter().zip(&results);
     let scored =
@@ -67,11 +68,15 @@ fn table(course: &Course) -> String {
 
     for part in &course.parts {
         let implemented_count = part.functions.len() - part.stubs().count();
-        let functions = format!("{implemented_count} of {}", part.functions.len());
+        let functions = match part.functions.len() {
+            0 => "your design".to_owned(),
+            count => format!("{implemented_count} of {count}"),
+        };
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
         let score = scored.iter().find(|score| score.name == part.lab);
         let points = score.map_or("unknown".to_owned(), |score| describe_points(score.points()));
-        rows.push([part.lab.clone(), functions, tests, points]);
+        let age = if part.is_stale() { "out of date" } else { "" };
+        rows.push([part.lab.clone(), functions, tests, points, age.to_owned()]);
     }
 
     let mut note = String::new();
@@ -80,12 +85,16 @@ fn table(course: &Course) -> String {
     }
     if scored.len() == course.parts.len() {
         let sum = describe_points(scored.iter().map(ScoredPart::points).sum());
-        rows.push(["all", "", "", &sum].map(str::to_owned));
+        rows.push(["all", "", "", &sum, ""].map(str::to_owned));
     } else {
         note +=
             "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n";
     }
-    let columns = [LEFT.at_least(6), RIGHT, RIGHT.at_least(17), RIGHT.at_least(12)];
+    if course.parts.iter().any(PartProgress::is_stale) {
+        note += "\nThe code has changed since the results that are out of date. To update them, \
+                 run\n`cargo labs progress --run`.\n";
+    }
+    let columns = [LEFT.at_least(6), RIGHT, RIGHT.at_least(17), RIGHT.at_least(12), LEFT];
     raftlab_table::render(&columns, &rows) + &note
 }
 
@@ -109,17 +118,6 @@ fn describe_part(out: &mut String, part: &PartProgress) {
         "not run yet",
         &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)),
     );
-    let stale_count = part.tests.iter().filter(|test| test.is_stale).count();
-    if stale_count > 0 {
-        let results = match part.passed().count() + part.failed().count() {
-            count if count == stale_count => "these results".to_owned(),
-            _ => format!("{stale_count} of these results"),
-        };
-        let note = format!(
-            "The code has changed since {results}. To update them, run `cargo labs progress --run`."
-        );
-        add_entry("note", &note);
-    }
 }
 
 /// Joins the first few names, followed by a count of the rest.

@@ -54,11 +54,18 @@ fn part(lab: &str, implemented: usize, functions: usize, results: &[Outcome]) ->
         points: Some(5),
         result: *result,
         cause: None,
-        is_stale: *result != Outcome::Unknown,
+        is_stale: false,
     };
     let tests = results.iter().enumerate().map(make_test).collect();
     let functions = (0..functions).map(make_function).collect();
     PartProgress { lab: lab.to_owned(), is_provided: false, functions, tests }
+}
+
+fn edited(mut part: PartProgress) -> PartProgress {
+    for test in &mut part.tests {
+        test.is_stale = test.result != Outcome::Unknown;
+    }
+    part
 }
 
 fn next(parts: &[PartProgress]) -> String {
@@ -74,7 +81,8 @@ fn next(parts: &[PartProgress]) -> String {
 fn stubs_earn_no_points_from_stale_results() {
     use Outcome::{Failed, Passed};
     let earned_points = |written, results: &[Outcome]| {
-        let results = part("lab2a", written, 3, results).without_impossible_results().results();
+        let results =
+            edited(part("lab2a", written, 3, results)).without_impossible_results().results();
         let passed = results?.into_iter().map(|result| (result.score(), result.worth));
         passed.reduce(|sum, next| (sum.0 + next.0, sum.1 + next.1))
     };
@@ -113,6 +121,7 @@ fn the_next_task_follows_the_students_progress() {
     assert_eq!(next(&[solved_part.clone(), unstarted_part("lab2a")]), "write lab2a_f0");
     assert_eq!(next(&[solved_part, finished_part("lab2a")]), "run lab1");
     assert_eq!(next(&[finished_part("lab1")]), "done");
+    assert_eq!(next(&[finished_part("lab1"), edited(finished_part("lab2a"))]), "run lab2a");
     let provided_part =
         |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
     let earlier_parts =
@@ -129,14 +138,17 @@ fn the_progress_report_is_rendered() {
     use Outcome::{Failed, Passed, Unknown};
     let parts = vec![
         part("lab1", 7, 7, &[Passed, Passed]),
-        part("lab2a", 2, 4, &[Passed, Failed(3), Unknown]),
+        edited(part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])),
     ];
     let report = render(&Course { parts });
     let expected = "\
 part    functions written       tests passed        points
 lab1               7 of 7             2 of 2      10 of 10
-lab2a              2 of 4             1 of 3       5 of 15
+lab2a              2 of 4             1 of 3       5 of 15  out of date
 all                                               15 of 25
+
+The code has changed since the results that are out of date. To update them, run
+`cargo labs progress --run`.
 
 You are working on lab2a:
 
@@ -144,8 +156,6 @@ You are working on lab2a:
   failed       lab2a_01_test
   passed       lab2a_00_test
   not run yet  lab2a_02_test
-  note         The code has changed since these results. To update them, run
-               `cargo labs progress --run`.
 
 Next: write lab2a_f2 for lab2a.
   cargo labs hint
