@@ -24,7 +24,7 @@ const EXCLUDED_PATHS: [&str; 3] = ["labrpc/src/process.rs", "labrpc/src/real", "
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a
 /// shrunk run's file are only meaningful for this code.
-const KIT_DIRS: [&str; 8] = [
+const KIT_DIRS: [&str; 9] = [
     "kvserver/tests/labs/",
     "labrpc/src/",
     "labrpc/sim/src/",
@@ -32,6 +32,7 @@ const KIT_DIRS: [&str; 8] = [
     "labs/monitors/src/",
     "labs/scenario/src/",
     "raft/explore/src/",
+    "raft/tables/src/",
     "raft/tests/labs/",
 ];
 

@@ -143,9 +143,10 @@ adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
 protocol: labrpc raftlab-tokio
 protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
 monitors: labrpc raftlab-types scenario tracecheck-judge
-raft-explore: labrpc raft raftlab-types scenario
-raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raftlab-types scenario tracecheck
-kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-wal scenario tracecheck
+raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
+raft-explore: labrpc raft raft-tables raftlab-types scenario
+raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-tables raftlab-types scenario tracecheck
+kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
 scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
 labs: scenario tracecheck labrpc raftlab-table
 mutants: labs

@@ -165,7 +165,7 @@ impl Cluster {
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(unmet(
+        let failure = unmet(
             "§5.2",
             format!(
                 "{} did not agree on a coordinator among themselves within 5 s.",
@@ -173,7 +173,8 @@ impl Cluster {
             ),
             "They can reach each other and form a quorum, so they should elect one.",
             self.witnesses(candidates),
-        ))
+        );
+        Err(self.counts.ballots.borrow().explain(candidates, failure))
     }
 
     /// Returns each server's last record and its view of the coordinator, as evidence for a report.
@@ -222,12 +223,13 @@ impl Cluster {
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(unmet(
+        let failure = unmet(
             "the course's design, SystemReady",
             "Some servers had not joined or found a coordinator within 10 s.",
             "All servers are running, and the network has no faults.",
             self.witnesses(&self.all()),
-        ))
+        );
+        Err(self.counts.ballots.borrow().explain(&self.all(), failure))
     }
 
     async fn status(&self, server: Server) -> Option<(Status, Option<Stamp>)> {

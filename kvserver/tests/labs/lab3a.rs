@@ -1,6 +1,7 @@
 //! Lab 3A: the replicated service.
 
 mod clients;
+mod late_replies;
 mod small_clusters;
 mod timeouts;
 mod waiting;
@@ -58,6 +59,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         small_clusters::TWO_SERVERS,
         small_clusters::SLOW_NETWORK,
         ADVERSARY,
+        late_replies::LATE_REPLIES,
     ]
 }
 

@@ -79,6 +79,13 @@ impl Clock {
         }
     }
 
+    /// Moves the clock forward, although nothing is scheduled.
+    pub(crate) fn skip(&self, ns: u64) {
+        assert!(self.heap.borrow().is_empty(), "the clock must not pass a scheduled action");
+        self.now.set(self.now() + ns);
+        labrpc_interpose::set_now(self.now());
+    }
+
     /// Removes all scheduled actions.
     pub(crate) fn clear(&self) {
         let scheduled = std::mem::take(&mut *self.heap.borrow_mut());

@@ -81,6 +81,18 @@ impl Sim {
         self.world.clock.sleep_until(self.world.clock.now() + duration).await;
     }
 
+    /// Like [`sleep`](Self::sleep), for a synchronous test that steps all servers itself.
+    ///
+    /// # Panics
+    /// Panics if anything in the world is waiting for a time.
+    pub fn advance(&self, duration: Duration) {
+        self.world.clock.skip(duration.as_nanos() as u64);
+        if let Some(node) = crate::turn::current_node() {
+            crate::turn::end();
+            crate::turn::begin(node, self.world.clock.now());
+        }
+    }
+
     /// Runs `code` on behalf of `node`, even though the test awaits it in its own task. A panic,
     /// blocking call or infinite loop is therefore attributed to the node, along with its location.
     /// Rejected: a separate task for each such call, which would finish later than the call and

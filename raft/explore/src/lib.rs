@@ -87,10 +87,13 @@ fn script(mode: UnsafeMode) -> String {
 }
 
 /// Returns the request handler for the separate process. It serves requests for a server's core, an
-/// exploration or a script.
+/// exploration, a table or a script.
 pub fn answer() -> scenario::RequestHandler {
     let mut core = raft::isolated_core::CoreServer::default();
     Box::new(move |request| {
+        if let Some(response) = raft_tables::answer(request) {
+            return response;
+        }
         if let Some(mode) = request.strip_prefix(SCRIPT_PREFIX) {
             let mode = String::from_utf8_lossy(mode).parse();
             return encode(&script(mode.expect("the judging program sends a valid mode")));

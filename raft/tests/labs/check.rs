@@ -65,7 +65,7 @@ impl Cluster {
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(self.no_leader_failure(servers, within_ms))
+        Err(self.explain_election(servers, self.no_leader_failure(servers, within_ms)))
     }
 
     fn no_leader_failure(&self, servers: &[Server], within_ms: u64) -> Expectation {
@@ -106,11 +106,9 @@ impl Cluster {
         let problem = match leader {
             None => format!(
                 "None of {} is the leader after {wait_text} without faults; the highest term is \
-                 {}.{}",
+                 {}.",
                 list(servers),
-                terms.max().unwrap_or(0),
-                self.latest_ballot(servers)
-                    .map_or_else(String::new, |replies| format!(" {replies}"))
+                terms.max().unwrap_or(0)
             ),
             Some((_, leader)) => {
                 format!(

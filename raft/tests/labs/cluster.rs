@@ -9,6 +9,7 @@ use monitors::raft::{Deliveries, Tally};
 use raft::core::{Durability, Index, Role, Server, State, Term};
 use raft::{Delivery, Raft, RaftEnd, describe};
 use raftlab_types::sorted::SortedMap;
+use scenario::Expectation;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -188,10 +189,13 @@ impl Cluster {
         self.tally.rejections.borrow().positions(follower)
     }
 
-    /// Describes the replies to the most successful recent attempt by one of these servers to be
-    /// elected.
-    pub(crate) fn latest_ballot(&self, servers: &[Server]) -> Option<String> {
-        self.tally.ballots.borrow().describe_latest(servers)
+    /// Adds to a failure who refused which vote, and who believes that it leads, unless one of
+    /// these servers is the only leader.
+    pub(crate) fn explain_election(&self, servers: &[Server], failure: Expectation) -> Expectation {
+        match self.leader_among(servers) {
+            Some(leader) if self.leader_among(&self.others(&[leader])).is_none() => failure,
+            _ => self.tally.ballots.borrow().explain(servers, failure),
+        }
     }
 
     /// Describes what a server was last sent besides heartbeats, if that was over a second ago.

@@ -48,6 +48,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         SINGLE_SERVER,
         SLOW_NETWORK,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -199,6 +201,30 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["E3", "E4", "E6"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Elections),
+};
+
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2a_30_late_replies",
+    part: "lab2a",
+    points: 0,
+    sentence: "Replies to pre-votes, votes and heartbeats arrive one and two terms late, at a \
+               server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Elections),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2a_31_long_outages",
+    part: "lab2a",
+    points: 0,
+    sentence: "Elections fail for five minutes, or a follower is cut off for that long: within 5 \
+               s afterwards, all servers follow one leader.",
+    source: "§5.5",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Elections),
 };
 
 const FIRST_LEADER: Scenario = Scenario {
@@ -663,7 +689,7 @@ fn raw_disruptor(seed: u64) -> Run {
             }
         }
         let elected = cluster.agreed_leader(&rest).ok_or_else(|| {
-            unmet(
+            let failure = unmet(
                 "§5.4.1",
                 format!(
                     "None of {} was elected within 5 s, while a server with an outdated log was \
@@ -673,7 +699,8 @@ fn raw_disruptor(seed: u64) -> Run {
                 "Only granting a vote resets the election timer, so a server that refuses should \
                  time out and be elected.",
                 cluster.last_records(&rest),
-            )
+            );
+            cluster.explain_election(&rest, failure)
         })?;
         // The requests must not depose the new leader either.
         for _ in 0..10 {

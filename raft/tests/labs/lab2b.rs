@@ -43,6 +43,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         LAST_COMMAND,
         EVEN_SPLIT,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -165,6 +167,30 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["L2", "L3", "L5"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Replication),
+};
+
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2b_25_late_replies",
+    part: "lab2b",
+    points: 0,
+    sentence: "Replies to entries, accepted or rejected, arrive one and two terms late, at a \
+               server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Replication),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2b_26_long_outages",
+    part: "lab2b",
+    points: 0,
+    sentence: "A follower is cut off for five minutes, and then catches up within 5 s without \
+               another command.",
+    source: "§5.5",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Replication),
 };
 
 const AGREE: Scenario = Scenario {

@@ -38,6 +38,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         CRASH_BEFORE_COMPACTION,
         LARGE_SNAPSHOT_UNRELIABLE,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -133,6 +135,30 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["L10", "L12"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Snapshots),
+};
+
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2d_17_late_replies",
+    part: "lab2d",
+    points: 0,
+    sentence: "Replies to the first and the last chunk of a snapshot arrive one and two terms \
+               late, at a server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Snapshots),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2d_18_long_outages",
+    part: "lab2d",
+    points: 0,
+    sentence: "A follower is cut off for five minutes, before or while it receives a snapshot, \
+               and then catches up within 5 s.",
+    source: "§5.5",
+    rules: &["L10"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Snapshots),
 };
 
 fn snapshot_setup(name: &'static str) -> Setup {

@@ -54,6 +54,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         joining::LEARNER_STAYS,
         TIMEOUT_NOW_TO_LEARNER,
         ADVERSARY,
+        EVERY_CHANGE,
+        LATE_REPLIES,
+        LONG_OUTAGES,
+        UNUSUAL_REQUESTS,
     ]
 }
 
@@ -89,6 +93,54 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["M1", "M2", "M3"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Membership),
+};
+
+const EVERY_CHANGE: Scenario = Scenario {
+    name: "lab4a_31_every_change",
+    part: "lab4a",
+    points: 0,
+    sentence: "Every change among up to four servers is interrupted in each phase by each \
+               partition: commits, elections and, if you have written them, reads succeed exactly \
+               if a quorum is connected.",
+    source: "§6",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::membership_changes(EVERY_CHANGE.name),
+};
+
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab4a_32_late_replies",
+    part: "lab4a",
+    points: 0,
+    sentence: "Replies to TimeoutNow arrive one and two terms late, at a server in each role: \
+               they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Membership),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab4a_33_long_outages",
+    part: "lab4a",
+    points: 0,
+    sentence: "A learner or a new server is cut off for five minutes, and then catches up.",
+    source: "§5.5",
+    rules: &["M1"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Membership),
+};
+
+const UNUSUAL_REQUESTS: Scenario = Scenario {
+    name: "lab4a_34_unusual_requests",
+    part: "lab4a",
+    points: 0,
+    sentence: "A request that reaches the wrong server, or that names no suitable voter, is \
+               refused at once with the error that `ChangeError` documents.",
+    source: "§6, thesis §3.10",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::unusual_requests(UNUSUAL_REQUESTS.name),
 };
 
 fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {

@@ -67,7 +67,7 @@ impl Cluster {
         let is_missing_command =
             |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
         let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
-        Err(unmet(
+        let failure = unmet(
             "§5.3",
             format!(
                 "{} s after {} was first proposed to the leader, it had not been delivered to {}.",
@@ -82,7 +82,8 @@ impl Cluster {
                 )
             }),
             self.last_records(&missing),
-        ))
+        );
+        Err(self.explain_election(via, failure))
     }
 
     /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start
@@ -203,7 +204,7 @@ impl Cluster {
             .filter(|(_, length)| *length < max_count)
             .map(|(server, _)| *server)
             .collect();
-        Err(unmet(
+        let failure = unmet(
             "§5.3",
             format!(
                 "{wait_text} after the last fault, not all {max_count} commands had been delivered \
@@ -214,6 +215,7 @@ impl Cluster {
                 "Followers that are reachable should receive all entries.".to_owned()
             }),
             self.last_records(&lagging),
-        ))
+        );
+        Err(self.explain_election(servers, failure))
     }
 }

@@ -189,7 +189,7 @@ impl Cluster {
         let last_sent = lagging
             .find_map(|server| self.describe_last_sent(*server))
             .map_or_else(String::new, |text| format!(" {text}"));
-        Err(unmet(
+        let failure = unmet(
             "§6",
             format!(
                 "{} s after the first request to make {} the voters, the change was not complete; \
@@ -200,7 +200,8 @@ impl Cluster {
             "Quorums of both the old and the new voters were reachable throughout, so the change \
              should have completed.",
             self.last_records(via),
-        ))
+        );
+        Err(self.explain_election(via, failure))
     }
 
     /// Returns whether a new member has become the leader and completed the change, which can
@@ -230,12 +231,13 @@ impl Cluster {
         let actual = leader.map_or("there was no leader".to_owned(), |leader| {
             format!("the configuration of {leader}, the new leader, was still joint")
         });
-        Err(unmet(
+        let failure = unmet(
             "§6",
             format!("5 s after the old leader was disconnected during a change, {actual}."),
             "The next leader should have completed the change that its predecessor started.",
             self.last_records(&servers),
-        ))
+        );
+        Err(self.explain_election(&servers, failure))
     }
 
     /// Waits until each of these servers uses this configuration.

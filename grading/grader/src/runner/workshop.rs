@@ -31,8 +31,8 @@ const WORKSHOPS_DIR: &str = "target/grade";
 /// The packages that are rebuilt for each submission. Most of their code is the kit's, so an
 /// incremental build with small codegen units takes a third of the time, even after another
 /// student's submission.
-const INCREMENTAL_PACKAGES: [&str; 6] =
-    ["raft", "raft-explore", "raft-wal", "kvclient", "kvserver", "kvserver-labs"];
+const INCREMENTAL_PACKAGES: [&str; 7] =
+    ["raft", "raft-explore", "raft-tables", "raft-wal", "kvclient", "kvserver", "kvserver-labs"];
 /// Packages that are built once and run for a whole class. On a student's machine, optimizing them
 /// does not pay.
 ///

@@ -8,6 +8,7 @@ pub use conduct::{Conduct, Limits};
 pub use snapshot_history::SnapshotHistory;
 pub use unanswered::Unanswered;
 
+use crate::raft::Ballots;
 use labrpc::schema::{Event, KvKind, Op, Record, Server};
 use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
@@ -27,12 +28,14 @@ pub struct Counts {
     pub snapshots: Rc<Cell<u64>>,
     pub snapshot_history: Rc<RefCell<SnapshotHistory>>,
     pub unanswered: Rc<RefCell<Unanswered>>,
+    pub ballots: Rc<RefCell<Ballots>>,
 }
 
 impl Counts {
     pub fn count(&self, record: &Record) {
         self.unanswered.borrow_mut().observe(record);
         self.snapshot_history.borrow_mut().observe(record);
+        self.ballots.borrow_mut().observe(record);
         match &record.event {
             Event::KvSend { kind: KvKind::Forward, op, .. } => {
                 *self.forwards.borrow_mut().get_or_default(*op) += 1;

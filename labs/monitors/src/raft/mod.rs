@@ -8,11 +8,11 @@ mod deliveries;
 mod heartbeats;
 mod rejections;
 
+pub use ballots::Ballots;
 pub use conduct::Conduct;
 pub use configurations::Configurations;
 pub use deliveries::{Deliveries, show};
 
-use ballots::Ballots;
 use chunks::Chunks;
 use heartbeats::Heartbeats;
 use labrpc::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
@@ -58,11 +58,11 @@ impl Tally {
         if let Event::Printed { by: Node::Server(server), line } = &record.event {
             self.printed_lines.borrow_mut().push((*server, line.clone()));
         }
+        self.ballots.borrow_mut().observe(record);
         let Some(server) = record.server() else { return };
         self.rejections.borrow_mut().observe(server, record);
         self.heartbeats.borrow_mut().observe(server, record);
         self.chunks.borrow_mut().observe(server, record);
-        self.ballots.borrow_mut().observe(server, record);
         let mut requests = self.requests.borrow_mut();
         match record.event {
             // An attempt starts when the election timer fires.

@@ -1,0 +1,300 @@
+//! The steps that rows are made of: exchanges of messages, elections, commands and changes.
+
+use crate::cluster::{Cluster, Packet};
+use crate::set::{Members, Set};
+use raft::core::{Input, Ms, Req, Role, Server, Term, Timer};
+use scenario::{Expectation, ScenarioResult, unmet};
+
+/// The time within which connected servers must elect a leader, or deliver a command.
+pub(crate) const MAX_WAIT_MS: Ms = 5_000;
+/// The time within which a membership change must be complete.
+pub(crate) const MAX_CHANGE_MS: Ms = 20_000;
+/// The number of attempts at an election. A candidate may first have to learn of a higher term.
+const MAX_ATTEMPTS: u32 = 3;
+/// The number of heartbeats for which an exchange waits. A leader may send one entry with each.
+const MAX_HEARTBEATS: u32 = 40;
+
+pub(crate) type Condition<'a> = &'a dyn Fn(&Cluster) -> bool;
+/// Whether a condition was met in time, unless the row has failed.
+pub(crate) type Reached = Result<bool, Expectation>;
+
+impl Cluster {
+    /// Returns the connected leader with the highest term.
+    pub(crate) fn leader(&self) -> Option<Server> {
+        let leaders = self.world.connected.iter().filter(|server| self.is_leader(*server));
+        leaders.max_by_key(|server| self.state(*server).term)
+    }
+
+    /// Returns the term and index of a server's last entry, which order logs by how recent they
+    /// are.
+    pub(crate) fn log_end(&self, server: Server) -> (Term, u64) {
+        let state = self.state(server);
+        (state.last_term, state.last_index)
+    }
+
+    /// Delivers messages until none is in flight.
+    pub(crate) fn settle(&mut self) -> ScenarioResult {
+        while let Some(packet) = self.world.packets.pop_front() {
+            self.deliver(packet)?;
+        }
+        Ok(())
+    }
+
+    /// Delivers the messages that `filter` accepts until `done` holds. The others stay in flight.
+    pub(crate) fn deliver_until(
+        &mut self,
+        filter: &dyn Fn(&Packet) -> bool,
+        done: Condition<'_>,
+    ) -> Reached {
+        while !done(self) {
+            let next = self.world.packets.iter().position(filter);
+            match next.and_then(|next| self.world.packets.remove(next)) {
+                Some(packet) => self.deliver(packet)?,
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Delivers all messages between these servers. The others stay in flight.
+    pub(crate) fn exchange(&mut self, servers: Set) -> ScenarioResult {
+        self.deliver_until(&|packet| packet.is_among(servers), &|_| false).map(drop)
+    }
+
+    /// Lets a leader exchange messages with `followers` until `done` holds. `goal` completes the
+    /// sentence "s1 did not …".
+    pub(crate) fn lead_until(
+        &mut self,
+        leader: Server,
+        followers: Set,
+        goal: &str,
+        done: Condition<'_>,
+    ) -> ScenarioResult {
+        let servers = followers | Set::of([leader]);
+        for _ in 0..MAX_HEARTBEATS {
+            if self.deliver_until(&|packet| packet.is_among(servers), done)? {
+                return Ok(());
+            }
+            self.fail_lost_calls()?;
+            self.fire(leader, Timer::Heartbeat)?;
+        }
+        Err(unmet(
+            "§5.3",
+            format!("{leader} did not {goal} within {MAX_HEARTBEATS} heartbeats."),
+            format!("It should have, because it could exchange messages with {followers}."),
+            self.witnesses(servers),
+        ))
+    }
+
+    /// Removes the messages that `filter` accepts from those in flight.
+    pub(crate) fn take(&mut self, filter: &dyn Fn(&Packet) -> bool) -> Vec<Packet> {
+        let (taken, rest): (Vec<_>, Vec<_>) = self.world.packets.drain(..).partition(filter);
+        self.world.packets = rest.into();
+        taken
+    }
+
+    /// Loses all messages in flight.
+    pub(crate) fn lose_all(&mut self) {
+        while let Some(packet) = self.world.packets.pop_front() {
+            self.lose(packet);
+        }
+    }
+
+    /// Lets time pass until `done` holds, for at most `ms`.
+    pub(crate) fn run_until(&mut self, ms: Ms, done: Condition<'_>) -> Reached {
+        let deadline = self.world.now + ms;
+        loop {
+            self.settle()?;
+            if done(self) {
+                return Ok(true);
+            }
+            if !self.tick(deadline)? {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Makes these servers step down or give up on their leader, so that they are free to vote. The
+    /// messages that they send meanwhile are lost.
+    pub(crate) fn forget_leader(&mut self, servers: Set) -> ScenarioResult {
+        let in_flight = std::mem::take(&mut self.world.packets);
+        for server in servers.iter() {
+            // A quorum may have replied before the first check.
+            for _ in 0..2 {
+                if self.is_leader(server) {
+                    self.fire(server, Timer::Quorum)?;
+                }
+            }
+            if !self.is_leader(server) && self.state(server).leader_id.is_some() {
+                self.fire(server, Timer::Election)?;
+            }
+        }
+        self.lose_all();
+        self.world.packets = in_flight;
+        Ok(())
+    }
+
+    /// Lets a server ask `voters` for their pre-votes and votes until it has this role. It must
+    /// have no leader, and neither must they.
+    pub(crate) fn campaign(&mut self, candidate: Server, voters: Set, role: Role) -> Reached {
+        let servers = voters | Set::of([candidate]);
+        let is_ballot = |packet: &Packet| {
+            packet.is_among(servers) && matches!(packet.req, Req::PreVote(_) | Req::Vote(_))
+        };
+        for _ in 0..MAX_ATTEMPTS {
+            let term = self.state(candidate).term;
+            self.fire(candidate, Timer::Election)?;
+            if self.deliver_until(&is_ballot, &|cluster| {
+                [role, Role::Leader].contains(&cluster.state(candidate).role)
+            })? {
+                return Ok(true);
+            }
+            // The next attempt would be the same.
+            if self.state(candidate).term == term {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Makes a server a candidate or the leader, with the help of `voters` alone. All messages that
+    /// were in flight are lost.
+    pub(crate) fn promote(&mut self, candidate: Server, voters: Set, role: Role) -> ScenarioResult {
+        let servers = voters | Set::of([candidate]);
+        self.lose_all();
+        self.forget_leader(servers)?;
+        if self.campaign(candidate, voters, role)? {
+            return Ok(());
+        }
+        Err(self.lost_election(candidate, servers))
+    }
+
+    /// Reports that a server was not elected, although `supporters` are a quorum.
+    pub(crate) fn lost_election(&self, candidate: Server, supporters: Set) -> Expectation {
+        let failure = unmet(
+            "§5.2",
+            format!("{candidate} was not elected."),
+            format!(
+                "It should have been, with the votes of {supporters}: they are a quorum of its \
+                 configuration {}, and none of them has a more recent log.",
+                self.members(candidate)
+            ),
+            self.witnesses(supporters),
+        );
+        self.explain_election(Set::of([candidate]), failure)
+    }
+
+    /// Proposes a command, and returns its number.
+    pub(crate) fn propose(&mut self, server: Server) -> Result<u64, Expectation> {
+        self.request(server, &|id| Input::Propose { id, command: id.to_string().into_bytes() })?;
+        Ok(self.world.last_id)
+    }
+
+    pub(crate) fn read(&mut self, server: Server) -> ScenarioResult {
+        self.request(server, &|id| Input::Read { id })
+    }
+
+    /// Returns the servers among these that have not delivered this command or a later one.
+    pub(crate) fn lacking(&self, servers: Set, command: u64) -> Set {
+        servers.filter(|server| self.answers(server).delivered < command)
+    }
+
+    /// Proposes commands to a leader, and replicates them until it and `followers` have delivered
+    /// them.
+    pub(crate) fn commit(&mut self, leader: Server, followers: Set, count: u32) -> ScenarioResult {
+        for _ in 0..count {
+            self.propose(leader)?;
+        }
+        let (servers, last) = (followers | Set::of([leader]), self.world.last_id);
+        self.lead_until(leader, followers, "get its commands delivered", &|cluster| {
+            cluster.lacking(servers, last).is_empty()
+        })
+    }
+
+    /// Passes a server a snapshot of everything that it has delivered. It takes three chunks.
+    pub(crate) fn snapshot(&mut self, server: Server) -> ScenarioResult {
+        let index = self.state(server).commit_index;
+        self.request(server, &|_| Input::Snapshot { index, data: vec![b's'; 1_200] })
+    }
+
+    pub(crate) fn request_change(&mut self, server: Server, wanted: Members) -> ScenarioResult {
+        self.world.change = Some((server, wanted));
+        self.request(server, &|id| Input::Change { id, members: wanted.to_request() })
+    }
+
+    pub(crate) fn request_transfer(
+        &mut self,
+        server: Server,
+        to: Option<Server>,
+    ) -> ScenarioResult {
+        self.world.change = None;
+        self.request(server, &|id| Input::Transfer { id, to })
+    }
+
+    /// Returns whether the last change was answered, and one of its voters leads with it committed.
+    pub(crate) fn is_change_complete(&self) -> bool {
+        let (Some((server, wanted)), Some(leader)) = (self.world.change, self.leader()) else {
+            return false;
+        };
+        let members = self.members(leader);
+        self.answers(server).change.is_some()
+            && members.matches(wanted)
+            && members.is_voter(leader)
+            && members.index <= self.state(leader).commit_index
+    }
+
+    /// Asks the current leader for the last change again, if that change was refused.
+    pub(crate) fn retry_change(&mut self) -> ScenarioResult {
+        match (self.world.change, self.leader()) {
+            (Some((server, wanted)), Some(leader))
+                if matches!(self.answers(server).change, Some(Err(_))) =>
+            {
+                self.request_change(leader, wanted)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Continues the last change until it is complete, or until `stop` holds. Returns whether it is
+    /// complete.
+    pub(crate) fn continue_change(&mut self, stop: Condition<'_>) -> Reached {
+        let deadline = self.world.now + MAX_CHANGE_MS;
+        loop {
+            if self.deliver_until(&|_| true, stop)? {
+                return Ok(false);
+            }
+            if self.is_change_complete() {
+                return Ok(true);
+            }
+            if !self.tick(deadline)? {
+                return Err(self.incomplete_change());
+            }
+            self.retry_change()?;
+        }
+    }
+
+    /// Reports that the last change has not been completed in time.
+    pub(crate) fn incomplete_change(&self) -> Expectation {
+        let connected = self.world.connected;
+        let answer = self.world.change.map(|(server, _)| (server, self.answers(server).change));
+        let problem = match (self.leader(), answer) {
+            (None, _) => "there was no leader".to_owned(),
+            (_, Some((server, Some(Err(error))))) => format!("{server} answered: {error}"),
+            (Some(leader), Some((server, None))) => format!(
+                "{server} had not answered, and {leader} had the configuration {}",
+                self.members(leader)
+            ),
+            (Some(leader), _) => {
+                format!("{leader} was leading with the configuration {}", self.members(leader))
+            }
+        };
+        let failure = unmet(
+            "§6",
+            format!("After {} s, the change was not complete: {problem}.", MAX_CHANGE_MS / 1_000),
+            "It should have been completed and answered, because the new servers and quorums of \
+             both the old and the new voters were connected.",
+            self.witnesses(connected),
+        );
+        self.explain_election(connected, failure)
+    }
+}

@@ -1,0 +1,365 @@
+//! The servers of a row: cores that are stepped directly, their timers, and their messages.
+//!
+//! Messages and syncs take no time, and nothing is random. A cluster without a trace can be forked,
+//! so rows share the steps that they have in common.
+
+use crate::judged::Trace;
+use crate::set::{Members, Set};
+use labrpc::schema::Stamp;
+use raft::core::{
+    ChangeError, Config, Core, Durability, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
+    Saved, Server, State, Timer,
+};
+use raft::isolated_core::AnyCore;
+use raft::observe::{sent, synced};
+use raft::release::Release;
+use raft::{sanity, storage};
+use scenario::{ScenarioResult, unmet};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+const TIMERS: [Timer; 5] =
+    [Timer::Election, Timer::Heartbeat, Timer::Quorum, Timer::CatchUp, Timer::Transfer];
+/// The time after which a lost replication message is reported as failed, as in the driver.
+const CALL_TIMEOUT_MS: Ms = 100;
+/// The maximum number of messages at one instant. The reference solution needs a few hundred.
+const MAX_MESSAGES: u32 = 20_000;
+
+/// A message in flight: a request, or the reply to it.
+#[derive(Clone)]
+pub(crate) struct Packet {
+    pub(crate) from: Server,
+    pub(crate) to: Server,
+    pub(crate) req: Req,
+    pub(crate) rep: Option<Rep>,
+    /// Its `Send` record.
+    pub(crate) stamp: Option<Stamp>,
+}
+
+impl Packet {
+    pub(crate) fn is_among(&self, servers: Set) -> bool {
+        servers.contains(self.from) && servers.contains(self.to)
+    }
+}
+
+/// What a server has told its service.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Answers {
+    /// The highest number of a command that it has delivered.
+    pub(crate) delivered: u64,
+    /// The answers to its latest requests; `None` until they arrive.
+    pub(crate) proposal: Option<Result<(), NotLeader>>,
+    pub(crate) read: Option<Result<Index, NotLeader>>,
+    pub(crate) change: Option<Result<(), ChangeError>>,
+}
+
+#[derive(Clone, Default)]
+struct Node {
+    /// When each of the [`TIMERS`] fires, if it is running.
+    timers: [Option<Ms>; TIMERS.len()],
+    disk: Rc<Saved>,
+    answers: Answers,
+}
+
+/// Everything that a fork copies.
+#[derive(Clone, Default)]
+pub(crate) struct World {
+    pub(crate) servers: Set,
+    pub(crate) first: Members,
+    /// The servers that reach each other. Each of the others is alone.
+    pub(crate) connected: Set,
+    /// Whether RequestVote messages are lost even between connected servers.
+    pub(crate) loses_votes: bool,
+    pub(crate) now: Ms,
+    pub(crate) packets: VecDeque<Packet>,
+    /// The last ID given to a command or request.
+    pub(crate) last_id: u64,
+    /// The server that was last asked for a membership change, and the requested configuration.
+    pub(crate) change: Option<(Server, Members)>,
+    has_disks: bool,
+    /// Empty if there is a trace. A fork copies a core only when it steps it.
+    cores: Vec<Rc<Core>>,
+    nodes: Vec<Node>,
+    /// The calls that will be reported as failed, and when.
+    lost_calls: VecDeque<(Ms, Packet)>,
+    /// The number of messages since the last timer or request.
+    message_count: u32,
+}
+
+pub(crate) struct Cluster {
+    pub(crate) world: World,
+    pub(crate) trace: Option<Trace>,
+    /// An empty buffer for the next step.
+    effects: Vec<Effect>,
+}
+
+pub(crate) fn position(server: Server) -> usize {
+    usize::from(server.0 - 1)
+}
+
+impl Cluster {
+    pub(crate) fn start(servers: Set, config: &Config, trace: Option<Trace>) -> Cluster {
+        let world = World {
+            servers,
+            connected: servers,
+            first: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
+            has_disks: config.durability == Durability::Real,
+            nodes: vec![Node::default(); servers.len() as usize],
+            ..World::default()
+        };
+        let mut cluster = Cluster { world, trace, effects: Vec::new() };
+        for me in servers.iter() {
+            let mut effects = match &mut cluster.trace {
+                Some(trace) => trace.start(me, config),
+                None => {
+                    let (core, effects) = Core::restore(me, config.clone(), Saved::default());
+                    cluster.world.cores.push(Rc::new(core));
+                    effects
+                }
+            };
+            cluster.perform(me, &mut effects, None);
+        }
+        cluster
+    }
+
+    /// Copies a cluster that has no trace.
+    pub(crate) fn fork(&self) -> Cluster {
+        Cluster { world: self.world.clone(), trace: None, effects: Vec::new() }
+    }
+
+    pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
+        match &self.trace {
+            Some(trace) => trace.core(server),
+            None => &*self.world.cores[position(server)],
+        }
+    }
+
+    pub(crate) fn state(&self, server: Server) -> State {
+        self.core(server).state()
+    }
+
+    pub(crate) fn is_leader(&self, server: Server) -> bool {
+        self.state(server).role == Role::Leader
+    }
+
+    /// Returns the configuration in a server's log as of `index`.
+    pub(crate) fn members_at(&self, server: Server, index: Index) -> Members {
+        Members::in_log(self.core(server).log(), index).unwrap_or(self.world.first)
+    }
+
+    /// Returns the latest configuration in a server's log.
+    pub(crate) fn members(&self, server: Server) -> Members {
+        self.members_at(server, Index::MAX)
+    }
+
+    pub(crate) fn answers(&self, server: Server) -> Answers {
+        self.world.nodes[position(server)].answers
+    }
+
+    /// Connects these servers with each other, and disconnects all others.
+    pub(crate) fn connect(&mut self, servers: Set) {
+        self.world.connected = servers;
+        if let Some(trace) = &self.trace {
+            trace.partition(self.world.servers, servers);
+        }
+    }
+
+    /// Passes a server a request from its service, made from a new ID.
+    pub(crate) fn request(
+        &mut self,
+        server: Server,
+        input: &dyn Fn(u64) -> Input,
+    ) -> ScenarioResult {
+        self.world.last_id += 1;
+        self.world.message_count = 0;
+        let input = input(self.world.last_id);
+        let answers = &mut self.world.nodes[position(server)].answers;
+        match input {
+            Input::Propose { .. } => answers.proposal = None,
+            Input::Read { .. } => answers.read = None,
+            Input::Change { .. } | Input::Transfer { .. } => answers.change = None,
+            _ => {}
+        }
+        self.step(server, input, None)
+    }
+
+    /// Fires a timer now, if it is running.
+    pub(crate) fn fire(&mut self, server: Server, timer: Timer) -> ScenarioResult {
+        self.world.message_count = 0;
+        match self.world.nodes[position(server)].timers[timer as usize].take() {
+            Some(_) => self.step(server, Input::Timer(timer), None),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
+    /// `false` if there was none.
+    pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, scenario::Expectation> {
+        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, None));
+        for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
+            for (timer, at) in TIMERS.into_iter().zip(node.timers) {
+                if let Some(at) = at.filter(|at| next.is_none_or(|(earliest, _)| *at < earliest)) {
+                    next = Some((at, Some((server, timer))));
+                }
+            }
+        }
+        let next = next.filter(|(at, _)| *at <= deadline);
+        let now = next.map_or(deadline, |(at, _)| at).max(self.world.now);
+        if let Some(trace) = &self.trace {
+            trace.wait(now - self.world.now);
+        }
+        self.world.now = now;
+
+        match next {
+            None => return Ok(false),
+            Some((_, Some((server, timer)))) => self.fire(server, timer)?,
+            Some((_, None)) => self.fail_oldest_call()?,
+        }
+        Ok(true)
+    }
+
+    /// Reports all lost calls as failed, without waiting for their timeouts.
+    pub(crate) fn fail_lost_calls(&mut self) -> ScenarioResult {
+        (0..self.world.lost_calls.len()).try_for_each(|_| self.fail_oldest_call())
+    }
+
+    fn fail_oldest_call(&mut self) -> ScenarioResult {
+        let Some((_, lost)) = self.world.lost_calls.pop_front() else { return Ok(()) };
+        let (caller, from) =
+            if lost.rep.is_some() { (lost.to, lost.from) } else { (lost.from, lost.to) };
+        self.step(caller, Input::Reply { from, req: lost.req, rep: None, late: false }, None)
+    }
+
+    pub(crate) fn lose(&mut self, packet: Packet) {
+        if packet.req.replicates() {
+            self.world.lost_calls.push_back((self.world.now + CALL_TIMEOUT_MS, packet));
+        }
+    }
+
+    /// Delivers a message, or loses it if its link is down.
+    pub(crate) fn deliver(&mut self, packet: Packet) -> ScenarioResult {
+        let is_lost_vote = self.world.loses_votes && matches!(packet.req, Req::Vote(_));
+        if is_lost_vote || !packet.is_among(self.world.connected) {
+            self.lose(packet);
+            return Ok(());
+        }
+        let Packet { from, to, req, rep, stamp } = packet;
+        self.world.message_count += 1;
+        if self.world.message_count > MAX_MESSAGES {
+            return Err(unmet(
+                "§5.3",
+                format!(
+                    "{from} and {to} were still exchanging messages after {MAX_MESSAGES} messages \
+                     without a timer or a request."
+                ),
+                "A server should not send a message again just because it got a reply.",
+                self.witnesses(Set::of([from, to])),
+            ));
+        }
+        let input = match rep {
+            None => Input::Request { from, call: 0, req },
+            Some(_) => Input::Reply { from, req, rep, late: false },
+        };
+        self.step(to, input, stamp)
+    }
+
+    fn step(&mut self, me: Server, input: Input, cause: Option<Stamp>) -> ScenarioResult {
+        let before = (self.state(me), self.answers(me));
+        let mut effects = std::mem::take(&mut self.effects);
+        let request = match &input {
+            Input::Request { from, req, .. } => Some((*from, req.clone())),
+            _ => None,
+        };
+        let servers = self.world.servers;
+        let check = |effects: &[Effect]| {
+            let request_of = |call| request.as_ref().filter(|_| call == 0).map(|(_, req)| req);
+            if let Err(problem) = sanity::check(me, effects, |to| servers.contains(to), request_of)
+            {
+                panic!("the core of {me} returned invalid output: {problem}");
+            }
+        };
+        match &mut self.trace {
+            Some(trace) => trace.step(me, &input, cause, &mut effects, &check),
+            None => {
+                Rc::make_mut(&mut self.world.cores[position(me)]).step(input, &mut effects);
+                check(&effects);
+            }
+        }
+
+        let has_written = self.perform(me, &mut effects, request);
+        self.effects = effects;
+        self.check_step(me, before)?;
+        if !has_written {
+            return Ok(());
+        }
+        let durable = storage::durable(&self.world.nodes[position(me)].disk);
+        self.step(me, Input::Written(durable), None)
+    }
+
+    /// Performs the effects of a step, which may answer `request`. Returns whether it has synced.
+    fn perform(
+        &mut self,
+        me: Server,
+        effects: &mut Vec<Effect>,
+        mut request: Option<(Server, Req)>,
+    ) -> bool {
+        let mut release = Release::default();
+        for effect in effects.drain(..) {
+            let node = &mut self.world.nodes[position(me)];
+            match effect {
+                Effect::SetTimer(timer, range) => {
+                    // Each server has a different timeout, so votes are never split.
+                    let spread = (range.end() - range.start()) / 6 * u64::from(me.0);
+                    let at = self.world.now.saturating_add(range.start() + spread);
+                    node.timers[timer as usize] = Some(at);
+                }
+                Effect::StopTimer(timer) => node.timers[timer as usize] = None,
+                Effect::Write(write) if self.world.has_disks => {
+                    storage::apply(Rc::make_mut(&mut node.disk), &write);
+                    release.wrote();
+                }
+                Effect::Send { .. } | Effect::Reply { .. } => {
+                    if let Some(effect) = release.offer(effect) {
+                        self.send(me, effect, &mut request);
+                    }
+                }
+                Effect::Apply { command, .. } => {
+                    let number = str::from_utf8(&command).ok().and_then(|text| text.parse().ok());
+                    node.answers.delivered = node.answers.delivered.max(number.unwrap_or(0));
+                }
+                Effect::Answer { result, .. } => node.answers.proposal = Some(result.map(drop)),
+                Effect::ReadAt { result, .. } => node.answers.read = Some(result),
+                Effect::Settled { result, .. } => node.answers.change = Some(result),
+                Effect::Write(_) | Effect::Changed(_) | Effect::Restore(_) => {}
+            }
+        }
+        if !release.needs_sync() {
+            return false;
+        }
+
+        release.synced(release.last_write());
+        if let Some(trace) = &self.trace {
+            trace.record(me, synced(&storage::durable(&self.world.nodes[position(me)].disk)));
+        }
+        while let Some(effect) = release.pop() {
+            self.send(me, effect, &mut request);
+        }
+        true
+    }
+
+    fn send(&mut self, from: Server, effect: Effect, request: &mut Option<(Server, Req)>) {
+        let stamp = self.trace.as_ref().and_then(|trace| {
+            let event = sent(from, &effect, request.as_ref().map(|(to, req)| (*to, req)))?;
+            Some(trace.record(from, event))
+        });
+        let (to, req, rep) = match effect {
+            Effect::Send { to, req, .. } => (to, req, None),
+            Effect::Reply { rep, .. } => {
+                let Some((to, req)) = request.take() else { return };
+                (to, req, Some(rep))
+            }
+            _ => return,
+        };
+        self.world.packets.push_back(Packet { from, to, req, rep, stamp });
+    }
+}

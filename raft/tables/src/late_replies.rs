@@ -1,0 +1,405 @@
+//! Each kind of reply, delivered one and two terms late, to a server in each role.
+//!
+//! There are five servers. s1 sends s2 a request, and the reply is held back. Later, s1 needs
+//! replies from two servers for its next decision. It gets the late reply and a current one from
+//! s3, and must not decide.
+
+use crate::cluster::{Cluster, Packet};
+use crate::set::{S1, S2, S3, S4, S5, Set};
+use crate::{Part, Row};
+use raft::core::{Rep, Req, Role, Server, State, Term, Timer};
+use scenario::{Expectation, ScenarioResult, unmet};
+use tracecheck_judge::Witness;
+
+const ALL: Set = Set::first(5);
+
+/// The request whose reply is late.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    PreVote { is_granted: bool },
+    Vote { is_granted: bool },
+    Heartbeat,
+    Entries { is_accepted: bool },
+    Chunk { is_last: bool },
+    Read,
+    TimeoutNow,
+}
+
+#[derive(Clone, Copy)]
+struct Case {
+    kind: Kind,
+    /// The role of s1 when the reply arrives, and how many terms have passed.
+    role: Role,
+    terms: Term,
+    /// Whether the request is late too. s2 then refuses it, with the current term in its reply.
+    is_request_late: bool,
+    has_log: bool,
+}
+
+pub(crate) fn rows(part: Part) -> Vec<Row> {
+    let both = |kind: fn(bool) -> Kind| vec![kind(true), kind(false)];
+    let kinds = match part {
+        Part::Elections => {
+            let pre_votes = both(|is_granted| Kind::PreVote { is_granted });
+            [pre_votes, both(|is_granted| Kind::Vote { is_granted }), vec![Kind::Heartbeat]]
+                .concat()
+        }
+        Part::Replication => both(|is_accepted| Kind::Entries { is_accepted }),
+        Part::Snapshots => both(|is_last| Kind::Chunk { is_last }),
+        Part::Reads => vec![Kind::Read],
+        Part::Membership => vec![Kind::TimeoutNow],
+    };
+
+    let mut cases = Vec::new();
+    for kind in kinds {
+        let has_log = part != Part::Elections;
+        let case = Case { kind, role: Role::Leader, terms: 0, is_request_late: false, has_log };
+        // Only a reply that confirms a read can be too late within its own term.
+        cases.extend((kind == Kind::Read).then_some(case));
+        for terms in [1, 2] {
+            for role in [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader] {
+                cases.push(Case { role, terms, ..case });
+            }
+            cases.extend(kind.can_be_late().then_some(Case {
+                terms,
+                is_request_late: true,
+                ..case
+            }));
+        }
+    }
+    let to_row = |case: Case| Row {
+        description: case.describe(),
+        servers: ALL,
+        config: part.config(ALL),
+        play: Box::new(move |cluster| case.play(cluster)),
+    };
+    cases.into_iter().map(to_row).collect()
+}
+
+impl Kind {
+    /// Returns whether this kind has rows with a late request. Such a request is always refused, so
+    /// one of each pair of kinds is enough.
+    fn can_be_late(self) -> bool {
+        match self {
+            Kind::PreVote { is_granted } | Kind::Vote { is_granted } => is_granted,
+            Kind::Entries { is_accepted } => !is_accepted,
+            Kind::Chunk { is_last } => !is_last,
+            Kind::Heartbeat | Kind::Read | Kind::TimeoutNow => true,
+        }
+    }
+
+    fn includes(self, req: &Req) -> bool {
+        match self {
+            Kind::PreVote { .. } => matches!(req, Req::PreVote(_)),
+            Kind::Vote { .. } => matches!(req, Req::Vote(_)),
+            Kind::Heartbeat | Kind::Entries { .. } | Kind::Read => matches!(req, Req::Append(_)),
+            Kind::Chunk { .. } => matches!(req, Req::Install(_)),
+            Kind::TimeoutNow => matches!(req, Req::TimeoutNow(_)),
+        }
+    }
+
+    fn phrase(self) -> &'static str {
+        match self {
+            Kind::PreVote { .. } => "a pre-vote request",
+            Kind::Vote { .. } => "a vote request",
+            Kind::Heartbeat => "a heartbeat",
+            Kind::Entries { is_accepted: true } => "entries",
+            Kind::Entries { is_accepted: false } => "entries that leave a gap in its log",
+            Kind::Chunk { is_last: true } => "the last chunk of a snapshot",
+            Kind::Chunk { is_last: false } => "the first chunk of a snapshot",
+            Kind::Read => "heartbeats to confirm reads",
+            Kind::TimeoutNow => "TimeoutNow",
+        }
+    }
+}
+
+impl Case {
+    fn describe(self) -> String {
+        let role = match self.role {
+            Role::Follower => "a follower",
+            Role::PreCandidate => "a pre-candidate",
+            Role::Candidate => "a candidate",
+            Role::Leader => "the leader",
+        };
+        let time = ["later in the same term", "one term later", "two terms later"];
+        let time = time[self.terms as usize];
+        let delay = match self.kind {
+            _ if self.is_request_late => "s2 gets the request, and s1 the reply,",
+            Kind::PreVote { is_granted: false } | Kind::Vote { is_granted: false } => {
+                "s2 still has a leader, and s1 gets its reply"
+            }
+            _ => "s1 gets the reply",
+        };
+        format!("s1 sends s2 {}; {delay} {time}, when s1 is {role}.", self.kind.phrase())
+    }
+
+    fn play(self, cluster: &mut Cluster) -> ScenarioResult {
+        self.first_term(cluster)?;
+        self.send_request(cluster)?;
+        let is_request = |packet: &Packet| {
+            (packet.from, packet.to) == (S1, S2) && self.kind.includes(&packet.req)
+        };
+        let mut late = cluster.take(&is_request);
+        if !self.is_request_late {
+            late = self.replies_to(late, cluster)?;
+        }
+
+        self.take_role(cluster)?;
+        if self.is_request_late {
+            let term = cluster.state(S1).term;
+            cluster.fire(S1, Timer::Heartbeat)?;
+            cluster.lead_until(S1, Set::of([S2]), "reach s2", &|cluster| {
+                (cluster.state(S2).term, cluster.state(S2).leader_id) == (term, Some(S1))
+            })?;
+            cluster.take(&|packet| packet.from == S2);
+            late = self.replies_to(late, cluster)?;
+        }
+        if self.role == Role::Leader {
+            self.start_decisions(cluster)?;
+        }
+
+        let before = cluster.state(S1);
+        let mut witnesses = Vec::new();
+        for reply in late {
+            witnesses = deliver_late(cluster, reply)?;
+        }
+        self.check_decisions(cluster, before, witnesses)
+    }
+
+    /// s5 leads the first term. If the row needs it, s2 misses its commands.
+    fn first_term(self, cluster: &mut Cluster) -> ScenarioResult {
+        cluster.promote(S5, ALL, Role::Leader)?;
+        cluster.settle()?;
+        let without_s2 = ALL - Set::of([S2]);
+        match self.kind {
+            Kind::Entries { is_accepted: false } => cluster.commit(S5, without_s2, 1),
+            Kind::Chunk { .. } => {
+                cluster.commit(S5, without_s2, 20)?;
+                cluster.snapshot(S1)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Continues until the request, or the reply to it, is in flight.
+    fn send_request(self, cluster: &mut Cluster) -> ScenarioResult {
+        let (s2, helpers) = (Set::of([S2]), Set::of([S3, S4]));
+        let is_sent = |cluster: &Cluster| {
+            cluster.world.packets.iter().any(|sent| sent.to == S2 && self.kind.includes(&sent.req))
+        };
+        cluster.lose_all();
+        match self.kind {
+            Kind::PreVote { is_granted: true } | Kind::Vote { is_granted: true } => {
+                cluster.forget_leader(s2)?;
+            }
+            Kind::PreVote { .. } | Kind::Vote { .. } => {}
+            _ => cluster.promote(S1, helpers, Role::Leader)?,
+        }
+
+        match self.kind {
+            Kind::PreVote { .. } => cluster.fire(S1, Timer::Election),
+            Kind::Vote { .. } => cluster.promote(S1, helpers, Role::Candidate),
+            Kind::Heartbeat | Kind::Entries { is_accepted: false } => Ok(()),
+            Kind::Entries { is_accepted: true } => {
+                // These entries reach further than the log of s1 will in a later term.
+                for _ in 0..5 {
+                    cluster.propose(S1)?;
+                }
+                cluster.lead_until(S1, s2, "send s2 its entries", &|cluster| {
+                    cluster.log_end(S2) == cluster.log_end(S1)
+                })
+            }
+            Kind::Chunk { is_last: false } => cluster.lead_until(S1, s2, "send a chunk", &is_sent),
+            Kind::Chunk { is_last: true } => {
+                let is_installed = |packet: &Packet| matches!(packet.rep, Some(Rep::Install(reply)) if reply.installed);
+                cluster.lead_until(S1, s2, "send s2 its snapshot", &|cluster| {
+                    cluster.world.packets.iter().any(is_installed) || cluster.log_end(S2).1 > 20
+                })
+            }
+            Kind::Read => (0..2).try_for_each(|_| {
+                cluster.read(S1)?;
+                await_read(cluster)
+            }),
+            Kind::TimeoutNow => {
+                cluster.commit(S1, ALL, 1)?;
+                cluster.request_transfer(S1, Some(S2))?;
+                cluster.lead_until(S1, ALL, "send TimeoutNow", &is_sent)
+            }
+        }
+    }
+
+    /// Delivers these requests to s2, and holds back its replies of this kind.
+    fn replies_to(
+        self,
+        requests: Vec<Packet>,
+        cluster: &mut Cluster,
+    ) -> Result<Vec<Packet>, Expectation> {
+        for request in requests {
+            cluster.deliver(request)?;
+        }
+        let replies = cluster.take(&|packet| {
+            packet.from == S2 && packet.rep.is_some() && self.kind.includes(&packet.req)
+        });
+        // A design may have no use for this kind of message here; then nothing is late.
+        Ok(replies)
+    }
+
+    /// Lets terms pass without s2, and gives s1 its role. Its requests are then in flight.
+    fn take_role(self, cluster: &mut Cluster) -> ScenarioResult {
+        if self.terms == 0 {
+            return Ok(());
+        }
+        let starts_term = matches!(self.role, Role::Candidate | Role::Leader);
+        let term = cluster.state(S1).term + self.terms - Term::from(starts_term);
+        // s4 may first have to catch up with the term of s1.
+        for _ in 0..=self.terms {
+            if cluster.state(S1).term < term {
+                cluster.promote(S4, Set::of([S3, S5]), Role::Leader)?;
+                replicate(cluster, S4, Set::of([S1, S3, S5]))?;
+            }
+        }
+
+        cluster.lose_all();
+        match self.role {
+            Role::Follower => Ok(()),
+            Role::PreCandidate => {
+                cluster.forget_leader(Set::of([S3]))?;
+                cluster.fire(S1, Timer::Election)
+            }
+            Role::Candidate => cluster.promote(S1, Set::of([S3, S4]), Role::Candidate),
+            Role::Leader => {
+                cluster.promote(S1, Set::of([S3, S4]), Role::Leader)?;
+                replicate(cluster, S1, Set::of([S3, S4]))
+            }
+        }
+    }
+
+    /// Gives the leader a quorum check, a command and a read to decide.
+    fn start_decisions(self, cluster: &mut Cluster) -> ScenarioResult {
+        cluster.exchange(Set::of([S1, S3, S4]))?;
+        cluster.fire(S1, Timer::Quorum)?;
+        if self.kind == Kind::Read {
+            return cluster.read(S1);
+        }
+        if self.has_log {
+            cluster.propose(S1)?;
+        }
+        Ok(())
+    }
+
+    /// Lets s3 reply, and checks that s1 still lacks a quorum.
+    fn check_decisions(
+        self,
+        cluster: &mut Cluster,
+        before: State,
+        mut witnesses: Vec<Witness>,
+    ) -> ScenarioResult {
+        let is_leader = self.role == Role::Leader;
+        if is_leader {
+            cluster.fire(S1, Timer::Heartbeat)?;
+        }
+        cluster.deliver_until(&|packet| packet.is_among(Set::of([S1, S3])), &|cluster| {
+            decision(cluster, before).is_some()
+        })?;
+
+        let mut outcome = decision(cluster, before);
+        // A reply with the current term shows that s2 is alive, if not since when.
+        if outcome.is_none() && is_leader && !self.is_request_late && self.terms > 0 {
+            cluster.fire(S1, Timer::Quorum)?;
+            outcome = cluster.is_leader(S1).then_some(Decision::QuorumCheck);
+        } else if outcome.is_none() && self.kind == Kind::Read && is_leader {
+            return await_read(cluster);
+        }
+        let Some(outcome) = outcome else { return Ok(()) };
+
+        if matches!(outcome, Decision::Commit | Decision::Read) {
+            witnesses.extend(cluster.last_decision(S1, "without a quorum"));
+        }
+        let (source, action, since) = match outcome {
+            Decision::Election => ("thesis §9.6", "started an election", "it asked again"),
+            Decision::Leadership => ("§5.2", "became the leader", "it asked again"),
+            Decision::Commit => ("§5.3", "committed a new command", "it was proposed"),
+            Decision::Read => ("thesis §6.4", "confirmed a new read", "that read arrived"),
+            Decision::QuorumCheck => ("thesis §6.2", "passed a quorum check", "the last check"),
+        };
+        let failure = unmet(
+            source,
+            format!("s1 {action}, although at most s3 had sent a reply since {since}."),
+            "It should have needed current replies from two of the four other servers. A reply \
+             counts only for the request that it answers.",
+            witnesses,
+        );
+        let is_unsafe = matches!(outcome, Decision::Leadership | Decision::Commit);
+        Err(if is_unsafe { failure.losing_data() } else { failure })
+    }
+}
+
+/// A decision that needs a quorum.
+#[derive(Clone, Copy)]
+enum Decision {
+    Election,
+    Leadership,
+    Commit,
+    Read,
+    QuorumCheck,
+}
+
+/// Returns what s1 has decided since it had this state.
+fn decision(cluster: &Cluster, before: State) -> Option<Decision> {
+    let state = cluster.state(S1);
+    match (before.role, state.role) {
+        (Role::Leader, _) if state.commit_index > before.commit_index => Some(Decision::Commit),
+        (Role::Leader, _) => cluster.answers(S1).read?.ok().map(|_| Decision::Read),
+        (_, Role::Leader) => Some(Decision::Leadership),
+        (Role::Follower | Role::PreCandidate, Role::Candidate) => Some(Decision::Election),
+        _ => None,
+    }
+}
+
+/// Delivers a late reply to s1, which must ignore it. Returns the records of its journey.
+fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Expectation> {
+    let (before, in_flight) = (cluster.state(S1), cluster.world.packets.len());
+    let sent = reply.stamp.map(|at| Witness { at, note: "the reply is sent".to_owned() });
+    // The first record of a step shows the message that it handles.
+    let received = cluster.last_record(S1).map(|mut at| {
+        at.seq += 1;
+        Witness { at, note: "it arrives late".to_owned() }
+    });
+    let witnesses = sent.into_iter().chain(received).collect();
+    cluster.deliver(reply)?;
+
+    let mut sent = cluster.world.packets.iter().skip(in_flight);
+    let is_leaders = |packet: &Packet| matches!(packet.req, Req::Append(_) | Req::Install(_));
+    let problem = if cluster.state(S1) != before && decision(cluster, before).is_none() {
+        "changed its state"
+    } else if before.role != Role::Leader && !cluster.is_leader(S1) && sent.any(is_leaders) {
+        "sent a message that only a leader may send"
+    } else {
+        return Ok(witnesses);
+    };
+    Err(unmet(
+        "§5.1",
+        format!("On that reply, s1 {problem}."),
+        "It should have ignored a reply to a request from an earlier term.",
+        witnesses,
+    ))
+}
+
+/// Lets a leader bring these followers up to date.
+fn replicate(cluster: &mut Cluster, leader: Server, followers: Set) -> ScenarioResult {
+    cluster.lead_until(leader, followers, "bring its followers up to date", &|cluster| {
+        let is_current = |server| {
+            cluster.state(server).leader_id == Some(leader)
+                && cluster.state(server).term == cluster.state(leader).term
+                && cluster.log_end(server) == cluster.log_end(leader)
+        };
+        let state = cluster.state(leader);
+        followers.iter().all(is_current) && state.commit_index == state.last_index
+    })
+}
+
+fn await_read(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.lead_until(S1, Set::of([S3, S4]), "confirm a read", &|cluster| {
+        matches!(cluster.answers(S1).read, Some(Ok(_)))
+    })
+}

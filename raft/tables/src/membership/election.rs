@@ -1,0 +1,158 @@
+//! An election among some servers, whose logs may have different configurations. Only the
+//! candidate's configuration decides whether it wins (thesis §4.1).
+
+use super::{MAX_SERVERS, Situation, key};
+use crate::cluster::{Cluster, position};
+use crate::set::{Members, Set};
+use raft::core::{Role, Server};
+use scenario::{ScenarioResult, unmet};
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy)]
+pub(super) struct Election {
+    pub(super) candidate: Server,
+    /// The servers that the candidate reaches, including itself.
+    pub(super) connected: Set,
+    /// Whether it reaches all servers until it has their pre-votes. Otherwise a failed pre-vote
+    /// would hide how it counts votes.
+    pub(super) is_after_pre_vote: bool,
+}
+
+/// What decides the elections of a candidate.
+struct Prospects {
+    members: Members,
+    may_campaign: bool,
+    /// The servers whose logs are not more recent than the candidate's.
+    supporters: Set,
+}
+
+impl Prospects {
+    fn of(cluster: &Cluster, candidate: Server) -> Prospects {
+        let members = cluster.members(candidate);
+        // A removed server is needed until its removal is committed (thesis §4.2.2).
+        let is_leaving = || {
+            members.index > cluster.state(candidate).commit_index
+                && cluster.members_at(candidate, members.index - 1).is_voter(candidate)
+        };
+        let end = cluster.log_end(candidate);
+        Prospects {
+            members,
+            may_campaign: members.is_voter(candidate) || is_leaving(),
+            supporters: cluster.world.servers.filter(|server| cluster.log_end(server) <= end),
+        }
+    }
+
+    fn wins_among(&self, servers: Set) -> bool {
+        self.may_campaign && self.members.has_quorum_in(self.supporters & servers)
+    }
+}
+
+/// Returns the elections in this cluster whose keys are not in `tried`, and adds their keys.
+pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Election> {
+    let servers = cluster.world.servers;
+    let mut views = [Members::default(); MAX_SERVERS];
+    for server in servers.iter() {
+        views[position(server)] = cluster.members(server);
+    }
+
+    let mut elections = Vec::new();
+    for candidate in servers.iter() {
+        let prospects = Prospects::of(cluster, candidate);
+        // What each server contributes to a key if it is cut off, and if it is connected.
+        let [mut absent, mut present] = [Situation::default(); 2];
+        for server in (prospects.members.all() | Set::of([candidate])).iter() {
+            let view = views[position(server)];
+            let flags = [
+                true,
+                server == candidate,
+                prospects.may_campaign,
+                prospects.supporters.contains(server),
+                view.is_voter(server),
+                view.all().contains(server),
+                view.is_voter(candidate),
+                view.all().contains(candidate),
+            ];
+            let role = prospects.members.role_of(server);
+            absent[position(server)] = role;
+            present[position(server)] = flags.iter().fold(0, |bits, flag| bits << 1 | *flag as u16);
+            present[position(server)] = present[position(server)] << 3 | role;
+        }
+        // The key of all servers stands for all elections of this candidate.
+        if !tried.insert(!key(present)) {
+            continue;
+        }
+
+        for connected in servers.subsets_with(candidate) {
+            let situation: Situation = std::array::from_fn(|at| {
+                if connected.contains(Server(at as u8 + 1)) { present[at] } else { absent[at] }
+            });
+            let election = Election { candidate, connected, is_after_pre_vote: false };
+            if tried.insert(key(situation)) {
+                elections.push(election);
+            }
+            let can_fail_late = prospects.wins_among(servers) && !prospects.wins_among(connected);
+            if can_fail_late && tried.insert(key(situation) | 1 << 63) {
+                elections.push(Election { is_after_pre_vote: true, ..election });
+            }
+        }
+    }
+    elections
+}
+
+impl Election {
+    pub(super) fn describe(self) -> String {
+        let Election { candidate, connected, is_after_pre_vote } = self;
+        let others = connected - Set::of([candidate]);
+        let others =
+            if others.is_empty() { "no other server".to_owned() } else { others.to_string() };
+        let moment = if is_after_pre_vote { "gets its pre-votes, and afterwards" } else { "and" };
+        let comma = if is_after_pre_vote { "," } else { "" };
+        format!("finally {candidate} times out{comma} {moment} reaches {others}")
+    }
+
+    pub(super) fn check(self, cluster: &mut Cluster) -> ScenarioResult {
+        let Election { candidate, connected, is_after_pre_vote } = self;
+        let asked = if is_after_pre_vote { cluster.world.servers } else { connected };
+        let prospects = Prospects::of(cluster, candidate);
+        cluster.lose_all();
+        cluster.connect(asked);
+        cluster.forget_leader(asked)?;
+        // A leader that is the only voter needs no election, and makes no room for one.
+        let is_only_voter = |server| {
+            let members = cluster.members(server);
+            cluster.is_leader(server) && members.has_quorum_in(Set::of([server]))
+        };
+        if asked.iter().any(is_only_voter) {
+            return Ok(());
+        }
+
+        let is_candidate = cluster.campaign(candidate, asked, Role::Candidate)?;
+        if is_after_pre_vote {
+            cluster.connect(connected);
+        }
+        cluster.deliver_until(&|_| true, &|cluster| cluster.is_leader(candidate))?;
+        let supporters = prospects.supporters & connected;
+        let (outcome, supporters) = match (prospects.wins_among(connected), is_candidate) {
+            (true, _) if cluster.is_leader(candidate) => return Ok(()),
+            (true, _) => return Err(cluster.lost_election(candidate, supporters)),
+            _ if cluster.is_leader(candidate) => ("was elected", supporters),
+            (false, true) if !is_after_pre_vote => ("started an election", supporters),
+            _ => return Ok(()),
+        };
+
+        let members = prospects.members;
+        let reason = if prospects.may_campaign {
+            format!("only {supporters} may vote for it, which is not a quorum of")
+        } else {
+            "it is not a voter in".to_owned()
+        };
+        let failure = unmet(
+            "§6",
+            format!("{candidate} {outcome}."),
+            format!("That should be impossible: {reason} its configuration {members}."),
+            cluster.witnesses(connected),
+        );
+        let is_unsafe = prospects.may_campaign && cluster.is_leader(candidate);
+        Err(if is_unsafe { failure.losing_data() } else { failure })
+    }
+}

@@ -1,0 +1,169 @@
+//! A leader that reaches only some servers during a change. It must serve its clients if they are a
+//! quorum of its latest configuration, and step down if not. `safety` checks that it decides
+//! nothing without a quorum.
+
+use super::{Change, Situation};
+use crate::actions::{MAX_CHANGE_MS, MAX_WAIT_MS};
+use crate::cluster::{Cluster, position};
+use crate::set::{Members, Set};
+use raft::core::{Server, Timer};
+use scenario::{Expectation, ScenarioResult, unmet};
+
+pub(super) fn situation(
+    cluster: &Cluster,
+    leader: Server,
+    change: Change,
+    connected: Set,
+) -> Situation {
+    let latest = cluster.members(leader);
+    let is_committed = latest.index <= cluster.state(leader).commit_index;
+    let mut situation = Situation::default();
+    for server in (latest.all() | change.new.all() | Set::of([leader])).iter() {
+        let flags = [server == leader, connected.contains(server), is_committed];
+        let roles = latest.role_of(server) << 3 | change.new.role_of(server);
+        situation[position(server)] =
+            flags.iter().fold(roles, |bits, flag| bits << 1 | *flag as u16);
+    }
+    situation
+}
+
+/// Disconnects all other servers, and sends the leader a read and a command.
+pub(super) fn check(
+    cluster: &mut Cluster,
+    change: Change,
+    connected: Set,
+    has_reads: bool,
+) -> ScenarioResult {
+    let was_complete = cluster.is_change_complete();
+    cluster.connect(connected);
+    let can_complete = (change.new.all() - change.old.voters - connected).is_empty()
+        && change.old.has_quorum_in(connected)
+        && change.new.has_quorum_in(connected);
+    let mut client = Client { first: cluster.world.last_id + 1, has_reads, ..Client::default() };
+    let start = cluster.world.now;
+
+    loop {
+        client.send_requests(cluster)?;
+        cluster.settle()?;
+        let members = latest_members(cluster);
+        if !members.has_quorum_in(connected) {
+            return check_quorum(cluster, members);
+        }
+
+        let is_served = client.is_served(cluster, members);
+        let is_settled = cluster.is_change_complete() || !can_complete && !members.is_joint();
+        if is_served && is_settled {
+            return if was_complete { check_quorum(cluster, members) } else { Ok(()) };
+        }
+        if !is_served && client.has_new_leader(cluster) {
+            continue;
+        }
+        if !cluster.tick(start + if is_served { MAX_CHANGE_MS } else { MAX_WAIT_MS })? {
+            let failure = if is_served { None } else { Some(client.failure(cluster, members)) };
+            return Err(failure.unwrap_or_else(|| cluster.incomplete_change()));
+        }
+        if can_complete {
+            cluster.retry_change()?;
+        }
+    }
+}
+
+/// Returns the latest configuration in the most recent log of a connected server.
+fn latest_members(cluster: &Cluster) -> Members {
+    let server = cluster.world.connected.iter().max_by_key(|server| cluster.log_end(*server));
+    server.map_or(cluster.world.first, |server| cluster.members(server))
+}
+
+/// Checks that the leader passes its quorum checks if, and only if, it reaches a quorum.
+fn check_quorum(cluster: &mut Cluster, members: Members) -> ScenarioResult {
+    let Some(leader) = cluster.leader() else { return Ok(()) };
+    let has_quorum = members.has_quorum_in(cluster.world.connected);
+    // The first check counts replies from before the partition. A leader may skip one heartbeat
+    // after it has sent entries.
+    let timers: &[Timer] = if has_quorum {
+        &[Timer::Quorum, Timer::Heartbeat, Timer::Heartbeat, Timer::Quorum]
+    } else {
+        &[Timer::Quorum, Timer::Heartbeat, Timer::Quorum]
+    };
+    for timer in timers {
+        if cluster.is_leader(leader) {
+            cluster.fire(leader, *timer)?;
+            cluster.settle()?;
+        }
+    }
+    if cluster.is_leader(leader) == has_quorum {
+        return Ok(());
+    }
+    let (outcome, expected) = if has_quorum {
+        ("stepped down at a quorum check", "remained the leader, because it reached a")
+    } else {
+        ("was still the leader after two quorum checks", "stepped down, because it reached no")
+    };
+    Err(unmet(
+        "thesis §6.2",
+        format!("{leader} {outcome}."),
+        format!("It should have {expected} quorum of its configuration {members}."),
+        cluster.witnesses(Set::of([leader])),
+    ))
+}
+
+/// Sends a read and a command to each leader, until one of each has succeeded.
+#[derive(Default)]
+struct Client {
+    /// No command of this client has a lower number.
+    first: u64,
+    has_reads: bool,
+    /// The last leader that got the requests, and its term.
+    asked: Option<(Server, u64)>,
+}
+
+impl Client {
+    fn has_new_leader(&self, cluster: &Cluster) -> bool {
+        cluster
+            .leader()
+            .is_some_and(|leader| self.asked != Some((leader, cluster.state(leader).term)))
+    }
+
+    fn has_read(&self, cluster: &Cluster) -> bool {
+        let is_confirmed = |server| matches!(cluster.answers(server).read, Some(Ok(_)));
+        !self.has_reads || cluster.world.connected.iter().any(is_confirmed)
+    }
+
+    fn is_served(&self, cluster: &Cluster, members: Members) -> bool {
+        self.has_read(cluster)
+            && cluster.lacking(members.all() & cluster.world.connected, self.first).is_empty()
+    }
+
+    fn send_requests(&mut self, cluster: &mut Cluster) -> ScenarioResult {
+        let Some(leader) = cluster.leader() else { return Ok(()) };
+        let (is_new, answers) = (self.has_new_leader(cluster), cluster.answers(leader));
+        self.asked = Some((leader, cluster.state(leader).term));
+        if !self.has_read(cluster) && (is_new || answers.read.is_some()) {
+            cluster.read(leader)?;
+        }
+        if answers.delivered < self.first && (is_new || matches!(answers.proposal, Some(Err(_)))) {
+            cluster.propose(leader)?;
+        }
+        Ok(())
+    }
+
+    fn failure(&self, cluster: &Cluster, members: Members) -> Expectation {
+        let connected = cluster.world.connected;
+        let lacking = cluster.lacking(members.all() & connected, self.first);
+        let (source, problem) = if lacking.is_empty() {
+            ("thesis §6.4", "no leader had confirmed a read".to_owned())
+        } else {
+            ("§6", format!("a new command had not been delivered to {lacking}"))
+        };
+        let failure = unmet(
+            source,
+            format!("After {} s, {problem}.", MAX_WAIT_MS / 1_000),
+            format!(
+                "The connected servers include a quorum of the latest configuration {members}, so \
+                 they should serve reads and deliver commands to each member among them."
+            ),
+            cluster.witnesses(connected),
+        );
+        cluster.explain_election(connected, failure)
+    }
+}

@@ -1,0 +1,172 @@
+//! Outages that outlast any limit on retries. Raft retries indefinitely (§5.5), so the servers must
+//! recover as quickly as after a short one.
+
+use crate::actions::MAX_WAIT_MS;
+use crate::cluster::Cluster;
+use crate::set::{Members, S1, S2, S3, Set};
+use crate::{Part, Row};
+use raft::core::{Ms, Rep, Role};
+use scenario::{ScenarioResult, unmet};
+
+/// Long enough for 2,000 failed calls to a server, and for more than 500 failed elections.
+pub(crate) const LONG_MS: Ms = 300_000;
+/// The outages that are always played under the judge.
+pub(crate) const SHORT_MS: Ms = 1_500;
+
+type Outage = fn(&mut Cluster, Ms) -> ScenarioResult;
+
+pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
+    let outages: &[(&str, Outage)] = match part {
+        Part::Elections => &[
+            ("All servers are cut off from each other", no_quorum),
+            ("Pre-votes arrive, but all vote requests are lost", lost_votes),
+            ("The follower s3 is cut off", follower),
+        ],
+        Part::Replication | Part::Reads => {
+            &[("s3 misses commands, and is cut off", missed_commands)]
+        }
+        Part::Snapshots => &[
+            ("s3 needs a snapshot, and is cut off", |cluster, ms| snapshot(cluster, ms, false)),
+            ("s3 receives the first chunk of a snapshot, and is cut off", |cluster, ms| {
+                snapshot(cluster, ms, true)
+            }),
+        ],
+        Part::Membership => &[
+            ("The learner s2 misses a command, and is cut off", learner),
+            ("s1 is asked again and again to add s2, which is cut off", new_server),
+        ],
+    };
+    let (servers, voters) = if part == Part::Membership { (2, 1) } else { (3, 3) };
+    let to_row = |&(outage, play): &(&str, Outage)| Row {
+        description: format!("{outage} for {} s.", ms as f64 / 1_000.0),
+        servers: Set::first(servers),
+        config: part.config(Set::first(voters)),
+        play: Box::new(move |cluster| play(cluster, ms)),
+    };
+    outages.iter().map(to_row).collect()
+}
+
+fn no_quorum(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    cluster.connect(Set::default());
+    wait(cluster, ms)?;
+    await_leader(cluster)
+}
+
+fn lost_votes(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    cluster.world.loses_votes = true;
+    wait(cluster, ms)?;
+    cluster.world.loses_votes = false;
+    await_leader(cluster)
+}
+
+fn follower(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    lead_without_s3(cluster)?;
+    wait(cluster, ms)?;
+    await_leader(cluster)
+}
+
+fn missed_commands(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    lead_without_s3(cluster)?;
+    // More than fit into one message, if the outage is long.
+    cluster.commit(S1, Set::of([S2]), (ms / 1_000) as u32)?;
+    catch_up_after(cluster, ms)
+}
+
+fn snapshot(cluster: &mut Cluster, ms: Ms, has_first_chunk: bool) -> ScenarioResult {
+    lead_without_s3(cluster)?;
+    cluster.commit(S1, Set::of([S2]), 20)?;
+    cluster.snapshot(S1)?;
+    cluster.commit(S1, Set::of([S2]), 1)?;
+    if has_first_chunk {
+        cluster.settle()?;
+        cluster.connect(cluster.world.servers);
+        cluster.lead_until(
+            S1,
+            Set::of([S2, S3]),
+            "send s3 anything that it lacks",
+            &|cluster| {
+                let mut packets = cluster.world.packets.iter();
+                packets.any(|packet| matches!(packet.rep, Some(Rep::Install(_))))
+                    || cluster.log_end(S3) == cluster.log_end(S1)
+            },
+        )?;
+        cluster.connect(Set::of([S1, S2]));
+    }
+    catch_up_after(cluster, ms)
+}
+
+fn learner(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    lead_alone(cluster)?;
+    cluster.request_change(S1, Members::new(Set::of([S1]), Set::of([S2])))?;
+    cluster.continue_change(&|_| false)?;
+    cluster.connect(Set::of([S1]));
+    cluster.commit(S1, Set::default(), 1)?;
+    catch_up_after(cluster, ms)
+}
+
+fn new_server(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    cluster.connect(Set::of([S1]));
+    lead_alone(cluster)?;
+    cluster.request_change(S1, Members::new(cluster.world.servers, Set::default()))?;
+    for _ in 0..ms / 500 {
+        wait(cluster, 500)?;
+        cluster.retry_change()?;
+    }
+    cluster.connect(cluster.world.servers);
+    cluster.continue_change(&|_| false).map(drop)
+}
+
+fn lead_alone(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.promote(S1, Set::default(), Role::Leader)?;
+    cluster.commit(S1, Set::default(), 1)
+}
+
+fn lead_without_s3(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.promote(S1, cluster.world.servers, Role::Leader)?;
+    cluster.settle()?;
+    cluster.connect(Set::of([S1, S2]));
+    Ok(())
+}
+
+fn wait(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    cluster.run_until(ms, &|_| false).map(drop)
+}
+
+/// Connects all servers, which must then agree on a leader.
+fn await_leader(cluster: &mut Cluster) -> ScenarioResult {
+    let servers = cluster.world.servers;
+    cluster.connect(servers);
+    let unaware = |cluster: &Cluster| {
+        let leader = cluster.leader();
+        servers.filter(|server| leader.is_none() || cluster.state(server).leader_id != leader)
+    };
+    if cluster.run_until(MAX_WAIT_MS, &|cluster| unaware(cluster).is_empty())? {
+        return Ok(());
+    }
+    let failure = unmet(
+        "§5.2",
+        format!("{} s after the outage, {} had no leader.", MAX_WAIT_MS / 1_000, unaware(cluster)),
+        "Servers should keep starting elections, and a leader should keep sending heartbeats, \
+         however often that has failed.",
+        cluster.witnesses(servers),
+    );
+    Err(cluster.explain_election(servers, failure))
+}
+
+/// Waits, and connects all servers. They must then deliver the last command without another one.
+fn catch_up_after(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
+    let (servers, last) = (cluster.world.servers, cluster.answers(S1).delivered);
+    wait(cluster, ms)?;
+    cluster.connect(servers);
+    if cluster.run_until(MAX_WAIT_MS, &|cluster| cluster.lacking(servers, last).is_empty())? {
+        return Ok(());
+    }
+    let lacking = cluster.lacking(servers, last);
+    let failure = unmet(
+        "§5.5",
+        format!("{} s after the outage, {lacking} had not caught up.", MAX_WAIT_MS / 1_000),
+        "The leader should keep sending what a server lacks, however often that has failed.",
+        cluster.witnesses(lacking | Set::of([S1])),
+    );
+    Err(cluster.explain_election(servers, failure))
+}

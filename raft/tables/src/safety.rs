@@ -1,0 +1,81 @@
+//! What every step of a row must obey, even where there is no judge. The checks use the
+//! configurations in the servers' logs, so they hold however a leader carries out a change.
+
+use crate::cluster::{Answers, Cluster};
+use crate::set::Set;
+use raft::core::{Index, Role, Server, State};
+use scenario::{ScenarioResult, unmet};
+
+impl Cluster {
+    /// Checks the decisions of a step, given the server's state and answers before it.
+    pub(crate) fn check_step(&self, me: Server, before: (State, Answers)) -> ScenarioResult {
+        let (state, answers) = (self.state(me), self.answers(me));
+        if [before.0.role, state.role].contains(&Role::Leader) {
+            for index in before.0.commit_index + 1..=state.commit_index.min(state.last_index) {
+                self.check_commit(me, index)?;
+            }
+        }
+        if before.1.read.is_none() && matches!(answers.read, Some(Ok(_))) {
+            self.check_read(me, before.0.last_index)?;
+        }
+        if before.1.change.is_none() && answers.change == Some(Ok(())) {
+            self.check_success(me)?;
+        }
+        Ok(())
+    }
+
+    fn check_commit(&self, me: Server, index: Index) -> ScenarioResult {
+        let term_on = |server| self.core(server).log().term_at(index);
+        let term = term_on(me);
+        let is_compacted = |server| self.core(server).log().base().0 >= index;
+        let holders =
+            self.world.servers.filter(|server| term_on(server) == term || is_compacted(server));
+        // A command may be committed under a later configuration. A configuration must be
+        // committed before the next one is appended.
+        let (members, latest) = (self.members_at(me, index), self.members(me));
+        let is_command = members.index != index;
+        let has_later_quorum = || {
+            (index..=latest.index).any(|later| self.members_at(me, later).has_quorum_in(holders))
+        };
+        if members.has_quorum_in(holders) || is_command && has_later_quorum() {
+            return Ok(());
+        }
+        let failure = unmet(
+            "§6",
+            format!("{me} committed entry {index}, although it was stored only on {holders}."),
+            format!("It should have waited for a quorum of its configuration {members}."),
+            self.last_decision(me, "without a quorum"),
+        );
+        Err(failure.losing_data())
+    }
+
+    /// Rows disconnect servers only while no read is waiting.
+    fn check_read(&self, me: Server, last_index_before: Index) -> ScenarioResult {
+        let reachable = self.world.connected | Set::of([me]);
+        let members = self.members_at(me, last_index_before);
+        if members.has_quorum_in(reachable) || self.members(me).has_quorum_in(reachable) {
+            return Ok(());
+        }
+        Err(unmet(
+            "thesis §6.4",
+            format!("{me} confirmed a read that arrived after that."),
+            format!("It should have waited for a quorum of its configuration {members}."),
+            self.last_decision(me, "without a quorum"),
+        ))
+    }
+
+    fn check_success(&self, me: Server) -> ScenarioResult {
+        let committed = self.members_at(me, self.state(me).commit_index);
+        let is_done = |voters| committed.voters == voters && !committed.is_joint();
+        if self.world.change.is_none_or(|(server, wanted)| server != me || is_done(wanted.voters)) {
+            return Ok(());
+        }
+        Err(unmet(
+            "§6",
+            format!("{me} reported success, but its last committed configuration was {committed}."),
+            "It should report success only when the new configuration is committed. Until then, \
+             the old servers are still needed.",
+            self.witnesses(Set::of([me])),
+        ))
+    }
+}
