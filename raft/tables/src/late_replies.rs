@@ -240,7 +240,11 @@ impl Case {
         let replies = cluster.take(&|packet| {
             packet.from == S2 && packet.rep.is_some() && self.kind.includes(&packet.req)
         });
-        // A design may have no use for this kind of message here; then nothing is late.
+        if replies.is_empty() {
+            let message = "s1 did not send that request, or s2 did not reply to it.";
+            let expected = "A server should send each request at once, and reply to each at once.";
+            return Err(unmet("Figure 2", message, expected, cluster.witnesses(Set::of([S1, S2]))));
+        }
         Ok(replies)
     }
 

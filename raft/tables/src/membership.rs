@@ -4,8 +4,8 @@
 //! configurations. Then only some servers stay connected, and `partition` checks their commits and
 //! reads. Most rows end with an `election` on the logs that result.
 //!
-//! A row is skipped if it differs from an earlier one only in the servers' names, or in
-//! configurations that no longer apply.
+//! Rows that differ only in the servers' names are tried once. So are elections in which the
+//! servers have the same roles, and the same views of themselves and of the candidate.
 
 mod election;
 mod partition;
@@ -190,7 +190,7 @@ pub(crate) fn read_trial() -> Row {
 
 /// Tries all rows without a trace, and returns the number of the first one that fails.
 pub(crate) fn first_failure(has_reads: bool) -> Option<u64> {
-    let mut search = Search { has_reads, partitions: BTreeSet::new(), elections: BTreeSet::new() };
+    let mut search = Search { has_reads, elections: BTreeSet::new() };
     let mut results =
         (0..).zip(changes()).map(|(number, change)| search.try_change(number, change));
     results.find_map(Result::err).map(Case::number)
@@ -198,6 +198,10 @@ pub(crate) fn first_failure(has_reads: bool) -> Option<u64> {
 
 /// What matters about each server in a row, as bits.
 type Situation = [u16; MAX_SERVERS];
+
+fn with_flags(bits: u16, flags: &[bool]) -> u16 {
+    flags.iter().fold(bits, |bits, flag| bits << 1 | u16::from(*flag))
+}
 
 /// Returns a key that is the same for situations that differ only in the servers' names.
 fn key(mut situation: Situation) -> u64 {
@@ -207,8 +211,7 @@ fn key(mut situation: Situation) -> u64 {
 
 struct Search {
     has_reads: bool,
-    /// The keys of the situations that have been tried.
-    partitions: BTreeSet<u64>,
+    /// The keys of the elections that have been tried.
     elections: BTreeSet<u64>,
 }
 
@@ -234,9 +237,14 @@ impl Search {
 
     fn try_phase(&mut self, cluster: &Cluster, change: Change, case: Case) -> Result<(), Case> {
         let Some(leader) = cluster.leader() else { return Ok(()) };
+        let mut tried = BTreeSet::new();
         for connected in change.servers().subsets_with(leader) {
-            let situation = partition::situation(cluster, leader, change, connected);
-            if !self.partitions.insert(key(situation)) {
+            let situation = std::array::from_fn(|position| {
+                let server = Server(position as u8 + 1);
+                let roles = change.old.role_of(server) << 3 | change.new.role_of(server);
+                with_flags(roles, &[server == leader, connected.contains(server)])
+            });
+            if !tried.insert(key(situation)) {
                 continue;
             }
             let case = Case { connected, ..case };

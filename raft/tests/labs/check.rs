@@ -22,9 +22,11 @@ thread_local! {
     pub static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Records a measured value and its limit.
-pub(crate) fn record_measurement(name: &'static str, value: u64, bound: u64) {
+/// Records a measured value, and returns whether it is above its limit.
+#[must_use = "a limit must be enforced"]
+pub(crate) fn exceeds_limit(name: &'static str, value: u64, bound: u64) -> bool {
     MEASUREMENTS.with_borrow_mut(|measurements| measurements.push((name, value, bound)));
+    value > bound
 }
 
 impl Cluster {

@@ -1,7 +1,7 @@
 //! Lab 2A: elections, with pre-vote, check-quorum and heartbeats.
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::SERVICE;
 use crate::explore;
 use crate::harness::simulate;
@@ -407,8 +407,7 @@ fn rpc_bound(seed: u64) -> Run {
         let bound = 4 * (servers.len() as u64 - 1);
         // A leader was elected, so there were requests.
         let (server, requests) = cluster.max_requests_per_attempt().unwrap_or((first, 0));
-        record_measurement("vote and pre-vote requests per attempt", requests, bound);
-        if requests <= bound {
+        if !exceeds_limit("vote and pre-vote requests per attempt", requests, bound) {
             return Ok(());
         }
         Err(unmet(
@@ -479,8 +478,8 @@ const TIMERS: Scenario = Scenario {
     name: "lab2a_15_timers",
     part: "lab2a",
     points: 1,
-    sentence: "Each election timeout is chosen at random from the configured range, and heartbeats \
-               are sent at the configured interval.",
+    sentence: "Each election timeout is chosen at random from the configured range, and each \
+               follower gets 10 to 25 heartbeats per second.",
     source: "§5.2",
     rules: &["S3"],
     seeded: true,

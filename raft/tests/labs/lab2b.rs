@@ -3,7 +3,7 @@
 mod backup;
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::Cluster;
 use crate::explore;
 use crate::harness::simulate;
@@ -241,8 +241,7 @@ fn network_traffic(seed: u64) -> Run {
         let bytes_sent = cluster.sim.counters().bytes - before;
         // Each of the three servers needs each command once.
         let bound = 3 * 10 * 5_000 + 50_000;
-        record_measurement("bytes sent for ten 5,000-byte commands", bytes_sent, bound);
-        if bytes_sent > bound {
+        if exceeds_limit("bytes sent for ten 5,000-byte commands", bytes_sent, bound) {
             return Err(unmet(
                 "§5.3",
                 format!("Ten 5,000-byte commands used {bytes_sent} bytes of network traffic."),
@@ -585,8 +584,7 @@ fn check_message_count(
     bound: u64,
     name: &'static str,
 ) -> ScenarioResult {
-    record_measurement(name, count, bound);
-    if count <= bound {
+    if !exceeds_limit(name, count, bound) {
         return Ok(());
     }
     let expected = format!("At most {bound} are necessary.");
@@ -617,8 +615,7 @@ fn latency(seed: u64) -> Run {
         let start = cluster.sim.now();
         cluster.agree_many("c", 100, &servers).await?;
         let mean = (cluster.sim.now() - start).as_millis() / 100;
-        record_measurement("milliseconds per sequential command", mean as u64, 40);
-        if mean > 40 {
+        if exceeds_limit("milliseconds per sequential command", mean as u64, 40) {
             return Err(unmet(
                 "§5.3",
                 format!("On average, a command took {mean} ms to reach {}.", list(&servers)),

@@ -1,7 +1,7 @@
 //! Lab 2D: snapshots.
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::Cluster;
 use crate::explore;
 use crate::harness::simulate;
@@ -208,12 +208,11 @@ async fn burst(
 fn check_log_size(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
     for server in servers {
         let bytes = cluster.raft(*server).map_or(0, |raft| raft.live_bytes());
-        record_measurement(
+        if exceeds_limit(
             "bytes of log, term and vote with a snapshot every ten commands",
             bytes,
-            MAX_LIVE_BYTES,
-        );
-        if bytes >= MAX_LIVE_BYTES {
+            MAX_LIVE_BYTES - 1,
+        ) {
             return Err(unmet(
                 "§7",
                 format!(
@@ -235,8 +234,8 @@ const INSTALL: Scenario = Scenario {
     name: "lab2d_04_install",
     part: "lab2d",
     points: 2,
-    sentence: "A disconnected follower that needs compacted log entries receives the snapshot, and \
-               no snapshot is sent unnecessarily.",
+    sentence: "A disconnected follower that needs compacted log entries receives the snapshot; \
+               ten such outages take at most 120 InstallSnapshot messages.",
     source: "§7",
     rules: &["L10", "L12"],
     seeded: true,
@@ -247,12 +246,11 @@ fn install(seed: u64) -> Run {
     simulate(seed, snapshot_setup(INSTALL.name), async |cluster| {
         run_outages(cluster.clone(), false).await?;
         let installs = cluster.install_count();
-        record_measurement(
+        if exceeds_limit(
             "InstallSnapshot messages for ten follower outages",
             installs,
             MAX_INSTALLS,
-        );
-        if installs > MAX_INSTALLS {
+        ) {
             return Err(unmet(
                 "§7",
                 format!(
@@ -295,9 +293,8 @@ const LARGE_SNAPSHOT_UNRELIABLE: Scenario = Scenario {
     name: "lab2d_15_large_snapshot_unreliable",
     part: "lab2d",
     points: 0,
-    sentence: "A snapshot is sent in sixty chunks on a network that loses messages: chunks that \
-               have arrived are not sent again. A late chunk of an older snapshot does not stall a \
-               transfer.",
+    sentence: "A snapshot of sixty chunks arrives within 70 s on a network that loses messages. A \
+               late chunk of an older snapshot does not stall a transfer.",
     source: "§7",
     rules: &["L10"],
     seeded: true,
@@ -362,12 +359,11 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     for _ in 0..MAX_SNAPSHOT_TRANSFER_S * 10 {
         if cluster.state(isolated).is_some_and(|state| state.commit_index >= target_index) {
             let bytes_sent = cluster.sim.counters().bytes - before;
-            record_measurement(
+            if !exceeds_limit(
                 "bytes sent for a 30,000-byte snapshot",
                 bytes_sent,
                 MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES,
-            );
-            if bytes_sent <= MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES {
+            ) {
                 return Ok(());
             }
             return Err(unmet(

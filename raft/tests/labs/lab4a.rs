@@ -6,6 +6,7 @@ mod requests;
 mod transfers;
 
 use crate::adversary::{self, Part};
+use crate::check::exceeds_limit;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -15,6 +16,7 @@ use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Role, Server};
 use scenario::{Run, Scenario, ScenarioResult, list, unmet};
+use std::cell::Cell;
 
 const MAX_ELECTION_MS: u64 = 5_000;
 /// The maximum time in virtual milliseconds for which a leadership transfer may stall deliveries:
@@ -224,8 +226,8 @@ const LEADER_LEAVES: Scenario = Scenario {
     name: "lab4a_04_leader_leaves",
     part: "lab4a",
     points: 3,
-    sentence: "The leader removes itself: it leads until the change is committed, and another \
-               server becomes leader soon after.",
+    sentence: "The leader removes itself: the change completes, and one of the remaining servers \
+               is the leader within 5 s.",
     source: "§6, thesis §4.2.2",
     rules: &["M1", "M3"],
     seeded: true,
@@ -249,7 +251,7 @@ const NEVER_CATCHES_UP: Scenario = Scenario {
     part: "lab4a",
     points: 4,
     sentence: "The leader gives up on a new server that is down: the membership is unchanged, and \
-               the cluster stays available throughout.",
+               no command waits for more than a second meanwhile.",
     source: "thesis §4.2.1",
     rules: &[],
     seeded: true,
@@ -262,8 +264,19 @@ fn never_catches_up(seed: u64) -> Run {
         cluster.agree_many("before ", 5, &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         cluster.crash(Server(4));
-        let change = cluster.request_change(leader, voters_only(1..=4));
-        let commands = cluster.agree_many("during ", 20, &initial_voters);
+        let is_answered = Cell::new(false);
+        let change = async {
+            let answer = cluster.request_change(leader, voters_only(1..=4)).await;
+            is_answered.set(true);
+            answer
+        };
+        let commands = async {
+            cluster.agree_many("during ", 20, &initial_voters).await?;
+            while !is_answered.get() {
+                check_available(&cluster, &initial_voters).await?;
+            }
+            Ok(())
+        };
         let (outcome, commands) = tokio::join!(change, commands);
         commands?;
         match outcome? {
@@ -280,6 +293,25 @@ fn never_catches_up(seed: u64) -> Run {
         cluster.await_members(&initial_voters, voters_only(1..=3)).await?;
         cluster.agree(b"after", &initial_voters).await
     })
+}
+
+/// Checks that a command is delivered within a second, and then pauses.
+async fn check_available(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
+    let start = cluster.sim.now();
+    cluster.agree(format!("at {}", cluster.seconds()).as_bytes(), servers).await?;
+    let elapsed_ms = (cluster.sim.now() - start).as_millis() as u64;
+    if exceeds_limit("virtual ms per command while a new server is down", elapsed_ms, 1_000) {
+        return Err(unmet(
+            "thesis §4.2.1",
+            format!(
+                "While the leader was waiting for a new server, a command took {elapsed_ms} ms."
+            ),
+            "It should take at most a second, because a learner does not count towards a quorum.",
+            cluster.last_records(servers),
+        ));
+    }
+    cluster.sleep_ms(250).await;
+    Ok(())
 }
 
 const TWO_ADMINISTRATORS: Scenario = Scenario {
@@ -344,8 +376,8 @@ const LEADER_DISCONNECTED: Scenario = Scenario {
     name: "lab4a_09_leader_disconnected",
     part: "lab4a",
     points: 4,
-    sentence: "The leader is disconnected at each step of a membership change: the next leader \
-               completes or reverts the change.",
+    sentence: "The leader is disconnected at eight different moments of a membership change: the \
+               next leader completes or reverts the change.",
     source: "§6",
     rules: &["M1", "M2", "M3"],
     seeded: true,

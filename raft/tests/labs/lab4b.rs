@@ -4,8 +4,8 @@
 //! The safety properties are those of Figure 3: a script must lose a committed entry or produce two
 //! leaders in one term. The rule that requires the omitted step is not checked, because every
 //! change in that mode breaks it. If another rule is broken first, or if a rule is broken in the
-//! safe mode, the student's own code is at fault. An incorrect lab 4A solution can therefore
-//! neither help a script nor count against it.
+//! safe mode, the student's own code is at fault. If a script fails without breaking a rule, the
+//! student's Raft is tested first, so that its bugs are not reported as mistakes in the script.
 
 use crate::attack_scripts::{cluster, students_script};
 use crate::harness::simulate_without_servers;
@@ -78,10 +78,31 @@ const EARLY_VOTE: Scenario = Scenario {
 
 /// Plays the student's script for that mode.
 fn attack(name: &'static str, mode: UnsafeMode) -> Run {
-    match students_script(name, mode) {
-        Ok(text) => play(name, mode, &text),
-        Err(ended) => *ended,
+    let text = match students_script(name, mode) {
+        Ok(text) => text,
+        Err(ended) => return *ended,
+    };
+    let run = play(name, mode, &text);
+    if matches!(run.ending, Ending::Expectation(_)) && parse_script(&text, mode).is_ok() {
+        return find_bug_in_raft(name).unwrap_or(run);
     }
+    run
+}
+
+/// Returns a run in which the student's Raft fails at an election, a commit or a change, if there
+/// is one. A correct script may be impossible on such servers.
+fn find_bug_in_raft(name: &'static str) -> Option<Run> {
+    let mut run = raft_tables::membership_changes_without_reads(name);
+    // If the bug loses data, the test of lab 4A reports that.
+    let (sentence, loses_data) = match &mut run.ending {
+        Ending::Completed => return None,
+        Ending::Violation(failure) => (&mut failure.sentence, &mut failure.loses_data),
+        Ending::Expectation(failure) => (&mut failure.sentence, &mut failure.loses_data),
+        _ => return Some(run),
+    };
+    sentence.insert_str(0, "Your script may be correct: fix this bug in your Raft first. ");
+    *loses_data = false;
+    Some(run)
 }
 
 /// Plays a script in an unsafe mode, and then in the safe one. If it passes, returns the run in the

@@ -167,6 +167,27 @@ impl Cluster {
         }
     }
 
+    /// Checks that these servers have delivered a command whose leader has since had the time and
+    /// the quorum to commit it.
+    pub(crate) fn check_delivered_to(
+        &self,
+        servers: &[Server],
+        command: &str,
+    ) -> Result<(), Expectation> {
+        if self.deliveries.borrow().count(command.as_bytes(), servers) == servers.len() {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.3",
+            format!(
+                "The leader accepted \"{command}\", but not all of {} delivered it.",
+                list(servers)
+            ),
+            "A leader that keeps its quorum should commit every command that it has accepted.",
+            self.last_records(servers),
+        ))
+    }
+
     /// Checks that no command with the prefix `name` was delivered to any server.
     pub(crate) fn check_never_delivered(
         &self,

@@ -1,12 +1,18 @@
 //! An election among some servers, whose logs may have different configurations. Only the
 //! candidate's configuration decides whether it wins (thesis §4.1).
 
-use super::{MAX_SERVERS, Situation, key};
+use super::{MAX_SERVERS, Situation, key, with_flags};
 use crate::cluster::{Cluster, position};
 use crate::set::{Members, Set};
 use raft::core::{Role, Server};
 use scenario::{ScenarioResult, unmet};
 use std::collections::BTreeSet;
+
+/// A bit of a server in a [`Situation`], above its role and its flags.
+const IS_CONNECTED: u16 = 1 << 10;
+/// Bits that distinguish keys of other kinds from those of plain elections.
+const AFTER_PRE_VOTE: u64 = 1 << 62;
+const ALL_SUBSETS: u64 = 1 << 63;
 
 #[derive(Clone, Copy)]
 pub(super) struct Election {
@@ -63,7 +69,6 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
         for server in (prospects.members.all() | Set::of([candidate])).iter() {
             let view = views[position(server)];
             let flags = [
-                true,
                 server == candidate,
                 prospects.may_campaign,
                 prospects.supporters.contains(server),
@@ -74,11 +79,9 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
             ];
             let role = prospects.members.role_of(server);
             absent[position(server)] = role;
-            present[position(server)] = flags.iter().fold(0, |bits, flag| bits << 1 | *flag as u16);
-            present[position(server)] = present[position(server)] << 3 | role;
+            present[position(server)] = with_flags(role, &flags) | IS_CONNECTED;
         }
-        // The key of all servers stands for all elections of this candidate.
-        if !tried.insert(!key(present)) {
+        if !tried.insert(key(present) | ALL_SUBSETS) {
             continue;
         }
 
@@ -91,7 +94,7 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
                 elections.push(election);
             }
             let can_fail_late = prospects.wins_among(servers) && !prospects.wins_among(connected);
-            if can_fail_late && tried.insert(key(situation) | 1 << 63) {
+            if can_fail_late && tried.insert(key(situation) | AFTER_PRE_VOTE) {
                 elections.push(Election { is_after_pre_vote: true, ..election });
             }
         }
@@ -105,9 +108,8 @@ impl Election {
         let others = connected - Set::of([candidate]);
         let others =
             if others.is_empty() { "no other server".to_owned() } else { others.to_string() };
-        let moment = if is_after_pre_vote { "gets its pre-votes, and afterwards" } else { "and" };
-        let comma = if is_after_pre_vote { "," } else { "" };
-        format!("finally {candidate} times out{comma} {moment} reaches {others}")
+        let pre_vote = if is_after_pre_vote { ", wins its pre-vote, and then" } else { " and" };
+        format!("finally, {candidate} times out{pre_vote} reaches {others}")
     }
 
     pub(super) fn check(self, cluster: &mut Cluster) -> ScenarioResult {
@@ -117,7 +119,7 @@ impl Election {
         cluster.lose_all();
         cluster.connect(asked);
         cluster.forget_leader(asked)?;
-        // A leader that is the only voter needs no election, and makes no room for one.
+        // A leader that is the only voter never steps down, so there is no election.
         let is_only_voter = |server| {
             let members = cluster.members(server);
             cluster.is_leader(server) && members.has_quorum_in(Set::of([server]))
@@ -132,11 +134,11 @@ impl Election {
         }
         cluster.deliver_until(&|_| true, &|cluster| cluster.is_leader(candidate))?;
         let supporters = prospects.supporters & connected;
-        let (outcome, supporters) = match (prospects.wins_among(connected), is_candidate) {
+        let outcome = match (prospects.wins_among(connected), is_candidate) {
             (true, _) if cluster.is_leader(candidate) => return Ok(()),
             (true, _) => return Err(cluster.lost_election(candidate, supporters)),
-            _ if cluster.is_leader(candidate) => ("was elected", supporters),
-            (false, true) if !is_after_pre_vote => ("started an election", supporters),
+            _ if cluster.is_leader(candidate) => "was elected",
+            (false, true) if !is_after_pre_vote => "started an election",
             _ => return Ok(()),
         };
 

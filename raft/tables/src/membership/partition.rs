@@ -2,30 +2,12 @@
 //! quorum of its latest configuration, and step down if not. `safety` checks that it decides
 //! nothing without a quorum.
 
-use super::{Change, Situation};
+use super::Change;
 use crate::actions::{MAX_CHANGE_MS, MAX_WAIT_MS};
-use crate::cluster::{Cluster, position};
+use crate::cluster::Cluster;
 use crate::set::{Members, Set};
 use raft::core::{Server, Timer};
 use scenario::{Expectation, ScenarioResult, unmet};
-
-pub(super) fn situation(
-    cluster: &Cluster,
-    leader: Server,
-    change: Change,
-    connected: Set,
-) -> Situation {
-    let latest = cluster.members(leader);
-    let is_committed = latest.index <= cluster.state(leader).commit_index;
-    let mut situation = Situation::default();
-    for server in (latest.all() | change.new.all() | Set::of([leader])).iter() {
-        let flags = [server == leader, connected.contains(server), is_committed];
-        let roles = latest.role_of(server) << 3 | change.new.role_of(server);
-        situation[position(server)] =
-            flags.iter().fold(roles, |bits, flag| bits << 1 | *flag as u16);
-    }
-    situation
-}
 
 /// Disconnects all other servers, and sends the leader a read and a command.
 pub(super) fn check(

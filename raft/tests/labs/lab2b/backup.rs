@@ -1,7 +1,7 @@
 //! Lab 2B: followers catch up quickly, after conflicts (end of §5.3), outages and elections, and
 //! under load.
 
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -64,16 +64,14 @@ const MAX_REJECTIONS: u64 = 12;
 
 fn check_rejections(cluster: &Cluster) -> ScenarioResult {
     let max_rejections = cluster.max_rejections();
-    record_measurement(
+    let is_exceeded = exceeds_limit(
         "rejected probes from one leader to one follower",
         max_rejections.map_or(0, |(_, count)| count),
         MAX_REJECTIONS,
     );
     match max_rejections {
         // The hints worked, because few positions were tried.
-        Some((server, count))
-            if count > MAX_REJECTIONS && cluster.rejected_positions(server) * 3 <= count =>
-        {
+        Some((server, count)) if is_exceeded && cluster.rejected_positions(server) * 3 <= count => {
             Err(unmet(
                 "thesis §10.2.1",
                 format!(
@@ -86,7 +84,7 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
                 cluster.last_records(&[server]),
             ))
         }
-        Some((server, count)) if count > MAX_REJECTIONS => Err(unmet(
+        Some((server, count)) if is_exceeded => Err(unmet(
             "§5.3",
             format!(
                 "{server} rejected {count} AppendEntries messages from one leader before the \

@@ -86,18 +86,21 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
     let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
     let crashed = cluster.others(&[leader])[0];
     cluster.crash(crashed);
-    let propose = async |command: &[u8]| {
+    let propose = async |command: &'static str| {
         cluster.sleep_ms(10).await;
-        cluster.propose(leader, command).await
+        cluster.propose(leader, command.as_bytes()).await.map(|_| command)
     };
-    let (answer, ..) = tokio::join!(
+    let (answer, first, second, third) = tokio::join!(
         cluster.request_transfer(leader, crashed),
-        propose(b"held 1"),
-        propose(b"held 2"),
-        propose(b"held 3")
+        propose("held 1"),
+        propose("held 2"),
+        propose("held 3")
     );
     let _ = answer?;
     cluster.agree(b"after the held commands", &cluster.others(&[crashed])).await?;
+    for command in [first, second, third].into_iter().flatten() {
+        cluster.check_delivered_to(&cluster.others(&[crashed]), command)?;
+    }
     for server in cluster.others(&[crashed]) {
         cluster.crash(server);
     }

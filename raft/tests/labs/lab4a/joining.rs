@@ -7,6 +7,7 @@ use crate::harness::simulate;
 use crate::members::{Answer, voters, voters_only};
 use crate::setup::Setup;
 use labrpc_sim::Link;
+use raft::Raft;
 use raft::core::{ChangeError, Durability, Server};
 use scenario::{Run, Scenario, ScenarioResult, unmet};
 
@@ -119,8 +120,9 @@ pub(super) const LONG_SNAPSHOT: Scenario = Scenario {
     name: "lab4a_22_long_snapshot",
     part: "lab4a",
     points: 2,
-    sentence: "A new server needs a 180-chunk snapshot: the leader gives up on the server if it \
-               goes down during the transfer, but not merely because the transfer is slow.",
+    sentence: "A new server needs a snapshot of about 180 chunks: the leader gives up on the \
+               server if it goes down during the transfer, but not merely because the transfer is \
+               slow.",
     source: "thesis §4.2.1",
     rules: &["M1", "L10"],
     seeded: true,
@@ -295,7 +297,17 @@ fn learner_stays(seed: u64) -> Run {
         let rest = cluster.others(&[leader, Server(4), Server(5)]);
         cluster.agree(b"with another leader", &rest).await?;
         let members: Vec<Server> = rest.iter().copied().chain([Server(4)]).collect();
-        cluster.agree(b"s4 still learns", &members).await
+        cluster.agree(b"s4 still learns", &members).await?;
+        let is_learner = |raft: Raft| raft.members().learners().contains(&Server(4));
+        if cluster.raft(Server(4)).is_some_and(is_learner) {
+            return Ok(());
+        }
+        Err(unmet(
+            "§6",
+            "s4 is no longer a learner, although no request has changed its role.",
+            "Every configuration of a change should keep the learners that the request names.",
+            cluster.last_records(&members),
+        ))
     })
 }
 

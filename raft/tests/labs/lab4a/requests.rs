@@ -322,8 +322,8 @@ pub(super) const LEARNER: Scenario = Scenario {
     name: "lab4a_18_learner",
     part: "lab4a",
     points: 2,
-    sentence: "A learner receives the log but neither votes nor leads, even while other servers \
-               join and leave.",
+    sentence: "A learner receives the log and remains a learner while other servers join and \
+               leave, and leadership is never transferred to it.",
     source: "§6",
     rules: &["M1", "M3"],
     seeded: true,

@@ -1,7 +1,7 @@
 //! Lab 4A: leadership transfers that succeed, and one that cannot.
 
 use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, bad_timing, membership_setup};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::harness::simulate;
 use raft::core::Server;
 use scenario::{Run, Scenario, unmet};
@@ -11,8 +11,8 @@ pub(super) const TRANSFER: Scenario = Scenario {
     name: "lab4a_07_transfer",
     part: "lab4a",
     points: 4,
-    sentence: "The leader transfers leadership to each server in turn, without waiting for an \
-               election timeout and without losing a command.",
+    sentence: "The leader transfers leadership to each server in turn: no command is lost, and \
+               the next one is delivered within 350 ms.",
     source: "thesis §3.10",
     rules: &["E4"],
     seeded: true,
@@ -23,7 +23,6 @@ fn transfer(seed: u64) -> Run {
     simulate(seed, membership_setup(TRANSFER.name, 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
-        let mut max_elapsed_ms = 0;
         for round in 0..9u8 {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let to = Server(1 + (leader.0 + round % 2) % 3);
@@ -57,13 +56,24 @@ fn transfer(seed: u64) -> Run {
                     cluster.last_records(&[leader, to]),
                 ));
             }
-            max_elapsed_ms = max_elapsed_ms.max((cluster.sim.now() - start).as_millis() as u64);
+            let elapsed_ms = (cluster.sim.now() - start).as_millis() as u64;
+            let name = "virtual ms until a command is delivered during a leadership transfer";
+            if exceeds_limit(name, elapsed_ms, MAX_TRANSFER_MS) {
+                return Err(unmet(
+                    "thesis §3.10",
+                    format!(
+                        "{leader} was asked to transfer leadership to {to}, and the next command \
+                         was delivered only {elapsed_ms} ms later."
+                    ),
+                    format!(
+                        "That should take at most {MAX_TRANSFER_MS} ms: {leader} should send \
+                         TimeoutNow as soon as {to} has its log, and {to} should start its \
+                         election at once."
+                    ),
+                    cluster.last_records(&[leader, to]),
+                ));
+            }
         }
-        record_measurement(
-            "virtual ms until a command is delivered during a leadership transfer",
-            max_elapsed_ms,
-            MAX_TRANSFER_MS,
-        );
         Ok(())
     })
 }
@@ -115,6 +125,7 @@ fn transfer_to_unreachable(seed: u64) -> Run {
             ));
         }
         cluster.expect_stable_leader(&rest, (leader, term), 1_000).await?;
+        cluster.check_delivered_to(&rest, "waits for the outcome")?;
         cluster.rejoin(lagging);
         // The server is reachable again, but is missing an entry.
         let result = cluster.request_transfer(leader, lagging).await?;
