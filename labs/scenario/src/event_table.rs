@@ -171,7 +171,15 @@ fn last_changes<'a>(
             .take_while(|record| record.at != at)
             .any(|other| other.at.node == at.node)
     };
-    let is_relevant = |witness: &&Witness| !run.header.scripted.is_empty() || !is_last(witness.at);
+    // A read changes no state, so nothing else would show it.
+    let is_read = |at: Stamp| {
+        witness_indexes
+            .get(&at)
+            .is_some_and(|index| matches!(records[*index].event, Event::ReadPoint { .. }))
+    };
+    let is_relevant = |witness: &&Witness| {
+        !run.header.scripted.is_empty() || !is_last(witness.at) || is_read(witness.at)
+    };
     let relevant_witnesses: Vec<Witness> = witnesses.iter().filter(is_relevant).cloned().collect();
     for index in relevant_witnesses.iter().filter_map(|witness| witness_indexes.get(&witness.at)) {
         let before =

@@ -7,7 +7,7 @@ use labrpc::Recorder;
 use labrpc::schema::{Event, Header, Record, RunId, SCHEMA, Stamp};
 use labrpc_sim::{Link, Options, Sim};
 use monitors::raft::Ballots;
-use raft::core::{Config, Effect, Input, Membership, Ms, Saved, Server};
+use raft::core::{Config, Effect, Index, Input, Membership, Ms, Saved, Server};
 use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
 use raft::observe::{Observer, Step};
 use scenario::{Abort, Ending, Expectation, Run, Setting};
@@ -84,15 +84,17 @@ fn setting(name: &str, servers: Set, config: &Config) -> Setting {
 #[derive(Default)]
 struct Evidence {
     ballots: Ballots,
-    /// The last commit by a leader, or confirmation of a read.
-    last_decision: Option<Stamp>,
+    /// The commits by leaders, with their indexes, and the confirmations of reads.
+    decisions: Vec<(Stamp, Option<Index>)>,
 }
 
 impl Evidence {
     fn observe(&mut self, record: &Record) {
         self.ballots.observe(record);
-        if let Event::CoordCommit { .. } | Event::ReadPoint { .. } = record.event {
-            self.last_decision = Some(record.at);
+        match record.event {
+            Event::CoordCommit { index, .. } => self.decisions.push((record.at, Some(index))),
+            Event::ReadPoint { .. } => self.decisions.push((record.at, None)),
+            _ => {}
         }
     }
 }
@@ -170,11 +172,12 @@ impl Cluster {
         stamps.map(|at| Witness { at, note: "its last event".to_owned() }).collect()
     }
 
-    /// Returns the record of the commit or the read that this server has just decided.
-    pub(crate) fn last_decision(&self, server: Server, note: &str) -> Vec<Witness> {
+    /// Returns the record of the last commit of `index`, or of the last read if that is `None`.
+    pub(crate) fn decision_without_quorum(&self, index: Option<Index>) -> Vec<Witness> {
         let Some(trace) = &self.trace else { return Vec::new() };
-        let at = trace.evidence.borrow().last_decision.filter(|at| at.node == server.into());
-        at.map(|at| Witness { at, note: note.to_owned() }).into_iter().collect()
+        let evidence = trace.evidence.borrow();
+        let decision = evidence.decisions.iter().rfind(|(_, decided)| *decided == index);
+        Vec::from_iter(decision.map(|(at, _)| Witness { at: *at, note: "no quorum".to_owned() }))
     }
 
     /// Adds to a failure who refused to vote for these servers, and who believes that it leads.

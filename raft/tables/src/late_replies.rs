@@ -161,7 +161,7 @@ impl Case {
         let before = cluster.state(S1);
         let mut witnesses = Vec::new();
         for reply in late {
-            witnesses = deliver_late(cluster, reply)?;
+            witnesses.extend(deliver_late(cluster, reply)?);
         }
         self.check_decisions(cluster, before, witnesses)
     }
@@ -316,9 +316,11 @@ impl Case {
         }
         let Some(outcome) = outcome else { return Ok(()) };
 
-        if matches!(outcome, Decision::Commit | Decision::Read) {
-            witnesses.extend(cluster.last_decision(S1, "without a quorum"));
-        }
+        witnesses.extend(match outcome {
+            Decision::Commit => cluster.decision_without_quorum(Some(before.commit_index + 1)),
+            Decision::Read => cluster.decision_without_quorum(None),
+            _ => Vec::new(),
+        });
         let (source, action, since) = match outcome {
             Decision::Election => ("thesis §9.6", "started an election", "it asked again"),
             Decision::Leadership => ("§5.2", "became the leader", "it asked again"),
@@ -360,16 +362,15 @@ fn decision(cluster: &Cluster, before: State) -> Option<Decision> {
     }
 }
 
-/// Delivers a late reply to s1, which must ignore it. Returns the records of its journey.
+/// Delivers a late reply to s1, which must ignore it. Returns the record of its arrival.
 fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Expectation> {
     let (before, in_flight) = (cluster.state(S1), cluster.world.packets.len());
-    let sent = reply.stamp.map(|at| Witness { at, note: "the reply is sent".to_owned() });
     // The first record of a step shows the message that it handles.
     let received = cluster.last_record(S1).map(|mut at| {
         at.seq += 1;
-        Witness { at, note: "it arrives late".to_owned() }
+        Witness { at, note: "late".to_owned() }
     });
-    let witnesses = sent.into_iter().chain(received).collect();
+    let witnesses = Vec::from_iter(received);
     cluster.deliver(reply)?;
 
     let mut sent = cluster.world.packets.iter().skip(in_flight);

@@ -123,7 +123,11 @@ impl Search {
             Search::Changes { has_reads } => membership::samples(has_reads),
         };
         let sample_run = judged::play_all(name, samples);
-        if !has_passed(&sample_run) {
+        // If a sample only breaks a rule, the search may find a smaller row that does so.
+        if matches!(
+            sample_run.ending,
+            Ending::Aborted(_) | Ending::Stuck(_) | Ending::ProcessLost { .. }
+        ) {
             return sample_run;
         }
 

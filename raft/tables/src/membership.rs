@@ -135,7 +135,8 @@ impl Case {
     }
 
     fn describe(self, change: Change) -> String {
-        let mut text = format!("s1 is asked to change {} to {}", change.old, change.new);
+        let mut text =
+            format!("s1 is asked to change the configuration {} to {}", change.old, change.new);
         let disconnected = change.servers() - self.connected;
         if !disconnected.is_empty() {
             let moment = match self.phase {

@@ -44,7 +44,7 @@ impl Cluster {
             "§6",
             format!("{me} committed entry {index}, although it was stored only on {holders}."),
             format!("It should have waited for a quorum of its configuration {members}."),
-            self.last_decision(me, "without a quorum"),
+            self.decision_without_quorum(Some(index)),
         );
         Err(failure.losing_data())
     }
@@ -60,7 +60,7 @@ impl Cluster {
             "thesis §6.4",
             format!("{me} confirmed a read that arrived after that."),
             format!("It should have waited for a quorum of its configuration {members}."),
-            self.last_decision(me, "without a quorum"),
+            self.decision_without_quorum(None),
         ))
     }
 

@@ -32,7 +32,11 @@ impl Ballots {
         }
         let Some(server) = record.server() else { return };
         match (&record.event, record.state) {
-            (Event::CoordElected { term, .. }, _) => drop(self.leaders.insert(server, *term)),
+            (Event::CoordElected { term, .. }, _) => {
+                self.leaders.insert(server, *term);
+                // An election that was won does not explain why there is no leader.
+                self.by_candidate.remove(&server);
+            }
             (_, Some(state)) if state.role != Role::Leader => drop(self.leaders.remove(&server)),
             _ => {}
         }

@@ -136,7 +136,14 @@ impl Election {
         let supporters = prospects.supporters & connected;
         let outcome = match (prospects.wins_among(connected), is_candidate) {
             (true, _) if cluster.is_leader(candidate) => return Ok(()),
-            (true, _) => return Err(cluster.lost_election(candidate, supporters)),
+            (true, _) => {
+                let mut failure = cluster.lost_election(candidate, supporters);
+                if !prospects.members.is_voter(candidate) {
+                    failure.expected +=
+                        " It is needed until it knows that its removal is committed.";
+                }
+                return Err(failure);
+            }
             _ if cluster.is_leader(candidate) => "was elected",
             (false, true) if !is_after_pre_vote => "started an election",
             _ => return Ok(()),

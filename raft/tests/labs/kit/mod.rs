@@ -5,6 +5,7 @@ mod burst;
 mod golden;
 mod idle;
 mod leaving;
+mod no_leader;
 mod processes;
 mod released;
 mod scripts;
@@ -34,6 +35,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("effects_wait_for_earlier_writes", effects_wait_for_earlier_writes),
         ("wrong_deliveries_are_detected", wrong_deliveries_are_detected),
         ("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction),
+        ("refusals_and_leaders_are_reported", no_leader::refusals_and_leaders_are_reported),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
         ("simple_and_joint_quorums", simple_and_joint_quorums),
