@@ -291,8 +291,8 @@ impl Cluster {
         let failure = unmet(
             "§6",
             format!("After {} s, the change was not complete: {problem}.", MAX_CHANGE_MS / 1_000),
-            "It should have been completed and answered, because the new servers and quorums of \
-             both the old and the new voters were connected.",
+            "It should have been, because quorums of both the old and the new voters were \
+             connected, and no new server was missing.",
             self.witnesses(connected),
         );
         self.explain_election(connected, failure)

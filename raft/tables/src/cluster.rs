@@ -156,6 +156,12 @@ impl Cluster {
         self.world.nodes[position(server)].answers
     }
 
+    pub(crate) fn forget_reads(&mut self) {
+        for node in &mut self.world.nodes {
+            node.answers.read = None;
+        }
+    }
+
     /// Connects these servers with each other, and disconnects all others.
     pub(crate) fn connect(&mut self, servers: Set) {
         self.world.connected = servers;

@@ -2,7 +2,7 @@
 //!
 //! A row requests a change, and lets it run until the leader has appended a certain number of
 //! configurations. Then only some servers stay connected, and `partition` checks their commits and
-//! reads. Most rows end with an `election` on the logs that result.
+//! reads. Most rows end with an `election` on the logs that result, whose winner must serve too.
 //!
 //! Rows that differ only in the servers' names are tried once. So are elections in which the
 //! servers have the same roles, and the same views of themselves and of the candidate.
@@ -124,7 +124,12 @@ impl Case {
                 }
             }
             partition::check(cluster, change, self.connected, has_reads)?;
-            self.election.map_or(Ok(()), |election| election.check(cluster))
+            match self.election {
+                Some(election) if election.check(cluster)? => {
+                    partition::check_new_leader(cluster, has_reads)
+                }
+                _ => Ok(()),
+            }
         };
         Row {
             description: self.describe(change),
@@ -253,9 +258,16 @@ impl Search {
             attempt(|| partition::check(&mut cluster, change, connected, self.has_reads))
                 .ok_or(case)?;
             for election in election::untried(&cluster, &mut self.elections) {
-                attempt(|| election.check(&mut cluster.fork()))
+                attempt(|| self.try_election(&mut cluster.fork(), election))
                     .ok_or(Case { election: Some(election), ..case })?;
             }
+        }
+        Ok(())
+    }
+
+    fn try_election(&mut self, cluster: &mut Cluster, election: Election) -> ScenarioResult {
+        if election.check(cluster)? && self.elections.insert(election.leader_key(cluster)) {
+            return partition::check_new_leader(cluster, self.has_reads);
         }
         Ok(())
     }

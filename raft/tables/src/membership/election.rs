@@ -2,15 +2,17 @@
 //! candidate's configuration decides whether it wins (thesis §4.1).
 
 use super::{MAX_SERVERS, Situation, key, with_flags};
+use crate::actions::Reached;
 use crate::cluster::{Cluster, position};
 use crate::set::{Members, Set};
 use raft::core::{Role, Server};
-use scenario::{ScenarioResult, unmet};
+use scenario::unmet;
 use std::collections::BTreeSet;
 
 /// A bit of a server in a [`Situation`], above its role and its flags.
 const IS_CONNECTED: u16 = 1 << 10;
 /// Bits that distinguish keys of other kinds from those of plain elections.
+const ELECTED: u64 = 1 << 61;
 const AFTER_PRE_VOTE: u64 = 1 << 62;
 const ALL_SUBSETS: u64 = 1 << 63;
 
@@ -112,7 +114,21 @@ impl Election {
         format!("finally, {candidate} times out{pre_vote} reaches {others}")
     }
 
-    pub(super) fn check(self, cluster: &mut Cluster) -> ScenarioResult {
+    /// Returns a key for the situation of the candidate once it has won.
+    pub(super) fn leader_key(self, cluster: &Cluster) -> u64 {
+        let members = cluster.members(self.candidate);
+        let situation = std::array::from_fn(|position| {
+            let server = Server(position as u8 + 1);
+            let is_connected = self.connected.contains(server);
+            // Such a server must return to an earlier configuration.
+            let is_ahead = is_connected && cluster.members(server).index > members.index;
+            with_flags(members.role_of(server), &[server == self.candidate, is_connected, is_ahead])
+        });
+        key(situation) | ELECTED
+    }
+
+    /// Checks the outcome of the election, and returns whether the candidate has won it.
+    pub(super) fn check(self, cluster: &mut Cluster) -> Reached {
         let Election { candidate, connected, is_after_pre_vote } = self;
         let asked = if is_after_pre_vote { cluster.world.servers } else { connected };
         let prospects = Prospects::of(cluster, candidate);
@@ -125,7 +141,7 @@ impl Election {
             cluster.is_leader(server) && members.has_quorum_in(Set::of([server]))
         };
         if asked.iter().any(is_only_voter) {
-            return Ok(());
+            return Ok(false);
         }
 
         let is_candidate = cluster.campaign(candidate, asked, Role::Candidate)?;
@@ -135,7 +151,7 @@ impl Election {
         cluster.deliver_until(&|_| true, &|cluster| cluster.is_leader(candidate))?;
         let supporters = prospects.supporters & connected;
         let outcome = match (prospects.wins_among(connected), is_candidate) {
-            (true, _) if cluster.is_leader(candidate) => return Ok(()),
+            (true, _) if cluster.is_leader(candidate) => return Ok(true),
             (true, _) => {
                 let mut failure = cluster.lost_election(candidate, supporters);
                 if !prospects.members.is_voter(candidate) {
@@ -146,7 +162,7 @@ impl Election {
             }
             _ if cluster.is_leader(candidate) => "was elected",
             (false, true) if !is_after_pre_vote => "started an election",
-            _ => return Ok(()),
+            _ => return Ok(false),
         };
 
         let members = prospects.members;

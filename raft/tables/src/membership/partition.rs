@@ -21,6 +21,28 @@ pub(super) fn check(
     let can_complete = (change.new.all() - change.old.voters - connected).is_empty()
         && change.old.has_quorum_in(connected)
         && change.new.has_quorum_in(connected);
+    let members = serve(cluster, can_complete, has_reads)?;
+    if was_complete || !members.has_quorum_in(connected) {
+        return check_quorum(cluster, members);
+    }
+    Ok(())
+}
+
+/// Checks that a leader that was elected during a change serves its clients, and leaves a joint
+/// configuration although nobody asks it to.
+pub(super) fn check_new_leader(cluster: &mut Cluster, has_reads: bool) -> ScenarioResult {
+    cluster.world.change = None;
+    cluster.forget_reads();
+    serve(cluster, false, has_reads).map(drop)
+}
+
+/// Waits until a client is served and the change has ended, or until the connected servers are not
+/// a quorum of the latest configuration. Returns that configuration.
+fn serve(
+    cluster: &mut Cluster,
+    can_complete: bool,
+    has_reads: bool,
+) -> Result<Members, Expectation> {
     let mut client = Client { first: cluster.world.last_id + 1, has_reads, ..Client::default() };
     let start = cluster.world.now;
 
@@ -28,21 +50,20 @@ pub(super) fn check(
         client.send_requests(cluster)?;
         cluster.settle()?;
         let members = latest_members(cluster);
-        if !members.has_quorum_in(connected) {
-            return check_quorum(cluster, members);
-        }
-
         let is_served = client.is_served(cluster, members);
         let is_settled = cluster.is_change_complete() || !can_complete && !members.is_joint();
-        if is_served && is_settled {
-            return if was_complete { check_quorum(cluster, members) } else { Ok(()) };
+        if is_served && is_settled || !members.has_quorum_in(cluster.world.connected) {
+            return Ok(members);
         }
         if !is_served && client.has_new_leader(cluster) {
             continue;
         }
         if !cluster.tick(start + if is_served { MAX_CHANGE_MS } else { MAX_WAIT_MS })? {
-            let failure = if is_served { None } else { Some(client.failure(cluster, members)) };
-            return Err(failure.unwrap_or_else(|| cluster.incomplete_change()));
+            return Err(if is_served {
+                cluster.incomplete_change()
+            } else {
+                client.failure(cluster, members)
+            });
         }
         if can_complete {
             cluster.retry_change()?;
