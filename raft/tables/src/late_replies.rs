@@ -211,7 +211,10 @@ impl Case {
             }
             Kind::Chunk { is_last: false } => cluster.lead_until(S1, s2, "send a chunk", &is_sent),
             Kind::Chunk { is_last: true } => {
-                let is_installed = |packet: &Packet| matches!(packet.rep, Some(Rep::Install(reply)) if reply.installed);
+                let is_installed = |packet: &Packet| match packet.rep {
+                    Some(Rep::Install(reply)) => reply.installed,
+                    _ => false,
+                };
                 cluster.lead_until(S1, s2, "send s2 its snapshot", &|cluster| {
                     cluster.world.packets.iter().any(is_installed) || cluster.log_end(S2).1 > 20
                 })

@@ -29,7 +29,7 @@ pub(super) fn check(
 }
 
 /// Checks that a leader that was elected during a change serves its clients, and leaves a joint
-/// configuration although nobody asks it to.
+/// configuration without a request.
 pub(super) fn check_new_leader(cluster: &mut Cluster, has_reads: bool) -> ScenarioResult {
     cluster.world.change = None;
     cluster.forget_reads();
