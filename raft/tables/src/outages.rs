@@ -55,6 +55,18 @@ fn no_quorum(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
 fn lost_votes(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     cluster.world.loses_votes = true;
     wait(cluster, ms)?;
+    let servers = cluster.world.servers;
+    let term = servers.iter().map(|server| cluster.state(server).term).max().unwrap_or(0);
+    // Half of what the longest election timeout gives.
+    if term < ms / 1_200 {
+        return Err(unmet(
+            "§5.2",
+            format!("In that time, the servers reached only term {term}."),
+            "They should start a new election after every election timeout, which is at most 600 \
+             ms however many elections have failed.",
+            cluster.witnesses(servers),
+        ));
+    }
     cluster.world.loses_votes = false;
     await_leader(cluster)
 }
