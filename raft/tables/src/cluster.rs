@@ -3,8 +3,8 @@
 //! Messages and syncs take no time, and nothing is random. A cluster without a trace can be forked,
 //! so rows share the steps that they have in common.
 
-use crate::judged::Trace;
-use crate::set::{Members, Set};
+use crate::set::{Members, Set, position};
+use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
     ChangeError, Config, Core, Durability, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
@@ -91,10 +91,6 @@ pub(crate) struct Cluster {
     pub(crate) trace: Option<Trace>,
     /// An empty buffer for the next step.
     effects: Vec<Effect>,
-}
-
-pub(crate) fn position(server: Server) -> usize {
-    usize::from(server.0 - 1)
 }
 
 impl Cluster {

@@ -1,19 +1,15 @@
-//! Plays rows in a simulated world, where their steps are recorded and judged.
+//! Plays rows in a simulated world, under the judge, and collects the evidence for reports.
 
-use crate::cluster::{Cluster, position};
+use crate::cluster::Cluster;
 use crate::set::Set;
+use crate::trace::{Evidence, Trace};
 use crate::{Part, Row, has_passed};
-use labrpc::Recorder;
-use labrpc::schema::{Event, Header, Record, RunId, SCHEMA, Stamp};
-use labrpc_sim::{Link, Options, Sim};
-use monitors::raft::Ballots;
-use raft::core::{Config, Effect, Index, Input, Membership, Ms, Saved, Server};
-use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
-use raft::observe::{Observer, Step};
+use labrpc::schema::{Header, Record, RunId, SCHEMA, Stamp};
+use labrpc_sim::{Link, Options};
+use raft::core::{Config, Index, Server};
 use scenario::{Abort, Ending, Expectation, Run, Setting};
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
 use tracecheck_judge::Witness;
 
 /// Plays rows until one fails. Returns the run of that row, or of the last one.
@@ -34,7 +30,7 @@ pub(crate) fn play(name: &'static str, row: Row) -> Run {
     let observer = evidence.clone();
     let observe = move |record: &Record| observer.borrow_mut().observe(record);
     let mut run = scenario::judged(setting(name, servers, &config), observe, async move |sim| {
-        let trace = Trace { sim, servers: Vec::new(), evidence };
+        let trace = Trace::new(sim, evidence);
         play(&mut Cluster::start(servers, &config, Some(trace)))
     });
     match &mut run.ending {
@@ -80,90 +76,10 @@ fn setting(name: &str, servers: Set, config: &Config) -> Setting {
     Setting { header, link: Link::reliable(), options: Options::default(), without: &[] }
 }
 
-/// The records that a report may need.
-#[derive(Default)]
-struct Evidence {
-    ballots: Ballots,
-    /// The commits by leaders, with their indexes, and the confirmations of reads.
-    decisions: Vec<(Stamp, Option<Index>)>,
-}
-
-impl Evidence {
-    fn observe(&mut self, record: &Record) {
-        self.ballots.observe(record);
-        match record.event {
-            Event::CoordCommit { index, .. } => self.decisions.push((record.at, Some(index))),
-            Event::ReadPoint { .. } => self.decisions.push((record.at, None)),
-            _ => {}
-        }
-    }
-}
-
-/// The cores of a row that is recorded. Each one runs in its own process if the grader asks for it.
-pub(crate) struct Trace {
-    sim: Sim,
-    servers: Vec<(Box<dyn AnyCore>, Observer, Recorder)>,
-    evidence: Rc<RefCell<Evidence>>,
-}
-
-impl Trace {
-    /// Starts the next server, and returns its first effects.
-    pub(crate) fn start(&mut self, me: Server, config: &Config) -> Vec<Effect> {
-        let recorder = self.sim.start(me.into()).recorder().clone();
-        let saved = Saved::default();
-        let (core, effects) = self.sim.on_sync(me.into(), || match scenario::connect(0) {
-            Some(transport) => start_isolated(me, config, &saved, true, transport),
-            None => start_in_process(me, config.clone(), saved.clone()),
-        });
-        let observer =
-            Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
-        observer.started(core.state(), &saved, &effects, &recorder);
-        self.servers.push((core, observer, recorder));
-        effects
-    }
-
-    pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
-        &*self.servers[position(server)].0
-    }
-
-    /// Steps a core, and records the step if `check` accepts its effects.
-    pub(crate) fn step(
-        &mut self,
-        me: Server,
-        input: &Input,
-        cause: Option<Stamp>,
-        effects: &mut Vec<Effect>,
-        check: &dyn Fn(&[Effect]),
-    ) {
-        // Steps get different times, so that they can be told apart in the trace.
-        self.wait(1);
-        let (core, observer, recorder) = &mut self.servers[position(me)];
-        let before = core.state();
-        self.sim.on_sync(me.into(), || {
-            core.step(input, effects);
-            check(effects);
-        });
-        let (after, membership, log) = (core.state(), core.membership(), core.log());
-        observer.observe(Step { input, cause, before, effects, after, membership, log }, recorder);
-    }
-
-    pub(crate) fn record(&self, server: Server, event: Event) -> Stamp {
-        self.servers[position(server)].2.record(event, None, None)
-    }
-
-    pub(crate) fn wait(&self, ms: Ms) {
-        self.sim.advance(Duration::from_millis(ms));
-    }
-
-    pub(crate) fn partition(&self, servers: Set, connected: Set) {
-        self.sim.partition(&Vec::from_iter(servers.iter()), &[&Vec::from_iter(connected.iter())]);
-    }
-}
-
 /// Evidence for reports. Without a trace, there is none.
 impl Cluster {
     pub(crate) fn last_record(&self, server: Server) -> Option<Stamp> {
-        self.trace.as_ref()?.servers[position(server)].2.last()
+        self.trace.as_ref()?.last_record(server)
     }
 
     /// Returns the last record of each of these servers.

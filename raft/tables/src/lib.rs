@@ -20,6 +20,7 @@ mod outages;
 mod requests;
 mod safety;
 mod set;
+mod trace;
 
 use cluster::Cluster;
 use labrpc::{decode, encode};

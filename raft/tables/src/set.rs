@@ -53,6 +53,11 @@ impl Set {
     }
 }
 
+/// Returns the position of a server in a list that starts with s1.
+pub(crate) fn position(server: Server) -> usize {
+    usize::from(server.0 - 1)
+}
+
 /// A faulty core may name any server; those outside the range are in no set.
 fn bit(server: Server) -> u8 {
     1u8.checked_shl(u32::from(server.0.wrapping_sub(1))).unwrap_or(0)

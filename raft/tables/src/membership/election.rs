@@ -3,8 +3,8 @@
 
 use super::{MAX_SERVERS, Situation, key, with_flags};
 use crate::actions::Reached;
-use crate::cluster::{Cluster, position};
-use crate::set::{Members, Set};
+use crate::cluster::Cluster;
+use crate::set::{Members, Set, position};
 use raft::core::{Role, Server};
 use scenario::unmet;
 use std::collections::BTreeSet;

@@ -1,0 +1,102 @@
+//! Records the steps of a row in a simulated world.
+
+use crate::set::{Set, position};
+use labrpc::Recorder;
+use labrpc::schema::{Event, Record, Stamp};
+use labrpc_sim::Sim;
+use monitors::raft::Ballots;
+use raft::core::{Config, Effect, Index, Input, Membership, Ms, Saved, Server};
+use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
+use raft::observe::{Observer, Step};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The records that a report may need.
+#[derive(Default)]
+pub(crate) struct Evidence {
+    pub(crate) ballots: Ballots,
+    /// The commits by leaders, with their indexes, and the confirmations of reads.
+    pub(crate) decisions: Vec<(Stamp, Option<Index>)>,
+}
+
+impl Evidence {
+    pub(crate) fn observe(&mut self, record: &Record) {
+        self.ballots.observe(record);
+        match record.event {
+            Event::CoordCommit { index, .. } => self.decisions.push((record.at, Some(index))),
+            Event::ReadPoint { .. } => self.decisions.push((record.at, None)),
+            _ => {}
+        }
+    }
+}
+
+/// The cores of a row that is recorded. Each one runs in its own process if the grader asks for it.
+pub(crate) struct Trace {
+    sim: Sim,
+    servers: Vec<(Box<dyn AnyCore>, Observer, Recorder)>,
+    pub(crate) evidence: Rc<RefCell<Evidence>>,
+}
+
+impl Trace {
+    /// Creates a trace without servers. The world must pass every record to `evidence`.
+    pub(crate) fn new(sim: Sim, evidence: Rc<RefCell<Evidence>>) -> Trace {
+        Trace { sim, servers: Vec::new(), evidence }
+    }
+
+    /// Starts the next server, and returns its first effects.
+    pub(crate) fn start(&mut self, me: Server, config: &Config) -> Vec<Effect> {
+        let recorder = self.sim.start(me.into()).recorder().clone();
+        let saved = Saved::default();
+        let (core, effects) = self.sim.on_sync(me.into(), || match scenario::connect(0) {
+            Some(transport) => start_isolated(me, config, &saved, true, transport),
+            None => start_in_process(me, config.clone(), saved.clone()),
+        });
+        let observer =
+            Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
+        observer.started(core.state(), &saved, &effects, &recorder);
+        self.servers.push((core, observer, recorder));
+        effects
+    }
+
+    pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
+        &*self.servers[position(server)].0
+    }
+
+    /// Steps a core, and records the step if `check` accepts its effects.
+    pub(crate) fn step(
+        &mut self,
+        me: Server,
+        input: &Input,
+        cause: Option<Stamp>,
+        effects: &mut Vec<Effect>,
+        check: &dyn Fn(&[Effect]),
+    ) {
+        // Steps get different times, so that they can be told apart in the trace.
+        self.wait(1);
+        let (core, observer, recorder) = &mut self.servers[position(me)];
+        let before = core.state();
+        self.sim.on_sync(me.into(), || {
+            core.step(input, effects);
+            check(effects);
+        });
+        let (after, membership, log) = (core.state(), core.membership(), core.log());
+        observer.observe(Step { input, cause, before, effects, after, membership, log }, recorder);
+    }
+
+    pub(crate) fn record(&self, server: Server, event: Event) -> Stamp {
+        self.servers[position(server)].2.record(event, None, None)
+    }
+
+    pub(crate) fn last_record(&self, server: Server) -> Option<Stamp> {
+        self.servers[position(server)].2.last()
+    }
+
+    pub(crate) fn wait(&self, ms: Ms) {
+        self.sim.advance(Duration::from_millis(ms));
+    }
+
+    pub(crate) fn partition(&self, servers: Set, connected: Set) {
+        self.sim.partition(&Vec::from_iter(servers.iter()), &[&Vec::from_iter(connected.iter())]);
+    }
+}
