@@ -244,7 +244,10 @@ impl Search {
     fn try_phase(&mut self, cluster: &Cluster, change: Change, case: Case) -> Result<(), Case> {
         let Some(leader) = cluster.leader() else { return Ok(()) };
         let mut tried = BTreeSet::new();
-        for connected in change.servers().subsets_with(leader) {
+        // The longest rows are those without a partition. They run through all later phases, so
+        // they are needed only at the start, and for the quorum checks at the end.
+        let skipped = usize::from(![0, COMPLETE].contains(&case.phase));
+        for connected in change.servers().subsets_with(leader).skip(skipped) {
             let situation = std::array::from_fn(|position| {
                 let server = Server(position as u8 + 1);
                 let roles = change.old.role_of(server) << 3 | change.new.role_of(server);
