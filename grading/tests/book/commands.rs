@@ -26,9 +26,10 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
         ["kv", ..] => check_kv_command(rest, "kvclient/kv/src"),
         ["test", "-p", package, filter @ ..] => {
             let has_labs = ["raft", "kvserver"].contains(package);
+            // Other names select students' own tests, which `book --follow` runs.
             let unknown = filter
                 .iter()
-                .find(|word| has_labs && !word.starts_with('-') && !names.is_lab(word));
+                .find(|word| has_labs && word.starts_with("lab") && !names.is_lab(word));
             let is_unknown = !names.packages.contains(*package);
             let package_problem = is_unknown.then(|| format!("unknown package {package}"));
             package_problem.or_else(|| unknown.map(|word| format!("no test is named {word}")))

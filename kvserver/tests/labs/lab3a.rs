@@ -2,6 +2,7 @@
 
 mod clients;
 mod failover;
+mod late_replies;
 mod outages;
 mod small_clusters;
 mod timeouts;
@@ -60,6 +61,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         small_clusters::TWO_SERVERS,
         small_clusters::SLOW_NETWORK,
         ADVERSARY,
+        late_replies::LATE_REPLIES,
         failover::EVERY_OPERATION,
         failover::UNCONFIRMED_READS,
         failover::UNCOMMITTED_WRITES,

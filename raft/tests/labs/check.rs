@@ -22,9 +22,11 @@ thread_local! {
     pub static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Records a measured value and its limit.
-pub(crate) fn record_measurement(name: &'static str, value: u64, bound: u64) {
+/// Records a measured value, and returns whether it is above its limit.
+#[must_use = "a limit must be enforced"]
+pub(crate) fn exceeds_limit(name: &'static str, value: u64, bound: u64) -> bool {
     MEASUREMENTS.with_borrow_mut(|measurements| measurements.push((name, value, bound)));
+    value > bound
 }
 
 impl Cluster {
@@ -65,7 +67,7 @@ impl Cluster {
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(self.no_leader_failure(servers, within_ms))
+        Err(self.explain_election(servers, self.no_leader_failure(servers, within_ms)))
     }
 
     fn no_leader_failure(&self, servers: &[Server], within_ms: u64) -> Expectation {
@@ -106,11 +108,9 @@ impl Cluster {
         let problem = match leader {
             None => format!(
                 "None of {} is the leader after {wait_text} without faults; the highest term is \
-                 {}.{}",
+                 {}.",
                 list(servers),
-                terms.max().unwrap_or(0),
-                self.latest_ballot(servers)
-                    .map_or_else(String::new, |replies| format!(" {replies}"))
+                terms.max().unwrap_or(0)
             ),
             Some((_, leader)) => {
                 format!(

@@ -1,7 +1,7 @@
 //! Lab 2A: elections, with pre-vote, check-quorum and heartbeats.
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::SERVICE;
 use crate::explore;
 use crate::harness::simulate;
@@ -48,6 +48,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         SINGLE_SERVER,
         SLOW_NETWORK,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -199,6 +201,30 @@ const ADVERSARY: Scenario = Scenario {
     rules: &["E3", "E4", "E6"],
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Elections),
+};
+
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2a_30_late_replies",
+    part: "lab2a",
+    points: 0,
+    sentence: "Replies to pre-votes, votes and heartbeats arrive one and two terms late, at a \
+               server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Elections),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2a_31_long_outages",
+    part: "lab2a",
+    points: 0,
+    sentence: "Elections fail for five minutes, or a follower is cut off for that long: within 5 \
+               s afterwards, all servers follow one leader.",
+    source: "§5.5",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Elections),
 };
 
 const FIRST_LEADER: Scenario = Scenario {
@@ -386,8 +412,7 @@ fn rpc_bound(seed: u64) -> Run {
         let bound = 4 * (servers.len() as u64 - 1);
         // A leader was elected, so there were requests.
         let (server, requests) = cluster.max_requests_per_attempt().unwrap_or((first, 0));
-        record_measurement("vote and pre-vote requests per attempt", requests, bound);
-        if requests <= bound {
+        if !exceeds_limit("vote and pre-vote requests per attempt", requests, bound) {
             return Ok(());
         }
         Err(unmet(
@@ -458,8 +483,8 @@ const TIMERS: Scenario = Scenario {
     name: "lab2a_15_timers",
     part: "lab2a",
     points: 1,
-    sentence: "Each election timeout is chosen at random from the configured range, and heartbeats \
-               are sent at the configured interval.",
+    sentence: "Each election timeout is chosen at random from the configured range, and each \
+               follower gets 10 to 25 heartbeats per second.",
     source: "§5.2",
     rules: &["S3"],
     seeded: true,
@@ -668,7 +693,7 @@ fn raw_disruptor(seed: u64) -> Run {
             }
         }
         let elected = cluster.agreed_leader(&rest).ok_or_else(|| {
-            unmet(
+            let failure = unmet(
                 "§5.4.1",
                 format!(
                     "None of {} was elected within 5 s, while a server with an outdated log was \
@@ -678,7 +703,8 @@ fn raw_disruptor(seed: u64) -> Run {
                 "Only granting a vote resets the election timer, so a server that refuses should \
                  time out and be elected.",
                 cluster.last_records(&rest),
-            )
+            );
+            cluster.explain_election(&rest, failure)
         })?;
         // The requests must not depose the new leader either.
         for _ in 0..10 {

@@ -3,7 +3,7 @@
 mod backup;
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::Cluster;
 use crate::explore;
 use crate::harness::simulate;
@@ -43,6 +43,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         LAST_COMMAND,
         EVEN_SPLIT,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -167,6 +169,30 @@ const ADVERSARY: Scenario = Scenario {
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Replication),
 };
 
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2b_25_late_replies",
+    part: "lab2b",
+    points: 0,
+    sentence: "Replies to entries, accepted or rejected, arrive one and two terms late, at a \
+               server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Replication),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2b_26_long_outages",
+    part: "lab2b",
+    points: 0,
+    sentence: "A follower is cut off for five minutes, and then catches up within 5 s without \
+               another command.",
+    source: "§5.5",
+    rules: &["L3"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Replication),
+};
+
 const AGREE: Scenario = Scenario {
     name: "lab2b_01_agree",
     part: "lab2b",
@@ -215,8 +241,7 @@ fn network_traffic(seed: u64) -> Run {
         let bytes_sent = cluster.sim.counters().bytes - before;
         // Each of the three servers needs each command once.
         let bound = 3 * 10 * 5_000 + 50_000;
-        record_measurement("bytes sent for ten 5,000-byte commands", bytes_sent, bound);
-        if bytes_sent > bound {
+        if exceeds_limit("bytes sent for ten 5,000-byte commands", bytes_sent, bound) {
             return Err(unmet(
                 "§5.3",
                 format!("Ten 5,000-byte commands used {bytes_sent} bytes of network traffic."),
@@ -559,8 +584,7 @@ fn check_message_count(
     bound: u64,
     name: &'static str,
 ) -> ScenarioResult {
-    record_measurement(name, count, bound);
-    if count <= bound {
+    if !exceeds_limit(name, count, bound) {
         return Ok(());
     }
     let expected = format!("At most {bound} are necessary.");
@@ -591,8 +615,7 @@ fn latency(seed: u64) -> Run {
         let start = cluster.sim.now();
         cluster.agree_many("c", 100, &servers).await?;
         let mean = (cluster.sim.now() - start).as_millis() / 100;
-        record_measurement("milliseconds per sequential command", mean as u64, 40);
-        if mean > 40 {
+        if exceeds_limit("milliseconds per sequential command", mean as u64, 40) {
             return Err(unmet(
                 "§5.3",
                 format!("On average, a command took {mean} ms to reach {}.", list(&servers)),

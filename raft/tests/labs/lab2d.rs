@@ -1,7 +1,7 @@
 //! Lab 2D: snapshots.
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
+use crate::check::exceeds_limit;
 use crate::cluster::Cluster;
 use crate::explore;
 use crate::harness::simulate;
@@ -38,6 +38,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         CRASH_BEFORE_COMPACTION,
         LARGE_SNAPSHOT_UNRELIABLE,
         ADVERSARY,
+        LATE_REPLIES,
+        LONG_OUTAGES,
     ]
 }
 
@@ -135,6 +137,30 @@ const ADVERSARY: Scenario = Scenario {
     run: |seed| adversary::run(seed, ADVERSARY.name, Part::Snapshots),
 };
 
+const LATE_REPLIES: Scenario = Scenario {
+    name: "lab2d_17_late_replies",
+    part: "lab2d",
+    points: 0,
+    sentence: "Replies to the first and the last chunk of a snapshot arrive one and two terms \
+               late, at a server in each role: they count for nothing.",
+    source: "§5.1",
+    rules: &["E4"],
+    seeded: false,
+    run: |_| raft_tables::late_replies(LATE_REPLIES.name, raft_tables::Part::Snapshots),
+};
+
+const LONG_OUTAGES: Scenario = Scenario {
+    name: "lab2d_18_long_outages",
+    part: "lab2d",
+    points: 0,
+    sentence: "A follower is cut off for five minutes, before or while it receives a snapshot, \
+               and then catches up within 5 s.",
+    source: "§5.5",
+    rules: &["L10"],
+    seeded: false,
+    run: |_| raft_tables::long_outages(LONG_OUTAGES.name, raft_tables::Part::Snapshots),
+};
+
 fn snapshot_setup(name: &'static str) -> Setup {
     Setup { durability: Durability::Real, snapshot_every: 10, ..Setup::new(name, 3) }
 }
@@ -182,12 +208,11 @@ async fn burst(
 fn check_log_size(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
     for server in servers {
         let bytes = cluster.raft(*server).map_or(0, |raft| raft.live_bytes());
-        record_measurement(
+        if exceeds_limit(
             "bytes of log, term and vote with a snapshot every ten commands",
             bytes,
-            MAX_LIVE_BYTES,
-        );
-        if bytes >= MAX_LIVE_BYTES {
+            MAX_LIVE_BYTES - 1,
+        ) {
             return Err(unmet(
                 "§7",
                 format!(
@@ -209,8 +234,8 @@ const INSTALL: Scenario = Scenario {
     name: "lab2d_04_install",
     part: "lab2d",
     points: 2,
-    sentence: "A disconnected follower that needs compacted log entries receives the snapshot, and \
-               no snapshot is sent unnecessarily.",
+    sentence: "A disconnected follower that needs compacted log entries receives the snapshot; \
+               ten such outages take at most 120 InstallSnapshot messages.",
     source: "§7",
     rules: &["L10", "L12"],
     seeded: true,
@@ -221,12 +246,11 @@ fn install(seed: u64) -> Run {
     simulate(seed, snapshot_setup(INSTALL.name), async |cluster| {
         run_outages(cluster.clone(), false).await?;
         let installs = cluster.install_count();
-        record_measurement(
+        if exceeds_limit(
             "InstallSnapshot messages for ten follower outages",
             installs,
             MAX_INSTALLS,
-        );
-        if installs > MAX_INSTALLS {
+        ) {
             return Err(unmet(
                 "§7",
                 format!(
@@ -269,9 +293,8 @@ const LARGE_SNAPSHOT_UNRELIABLE: Scenario = Scenario {
     name: "lab2d_15_large_snapshot_unreliable",
     part: "lab2d",
     points: 0,
-    sentence: "A snapshot is sent in sixty chunks on a network that loses messages: chunks that \
-               have arrived are not sent again. A late chunk of an older snapshot does not stall a \
-               transfer.",
+    sentence: "A snapshot of sixty chunks arrives within 70 s on a network that loses messages. A \
+               late chunk of an older snapshot does not stall a transfer.",
     source: "§7",
     rules: &["L10"],
     seeded: true,
@@ -336,12 +359,11 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     for _ in 0..MAX_SNAPSHOT_TRANSFER_S * 10 {
         if cluster.state(isolated).is_some_and(|state| state.commit_index >= target_index) {
             let bytes_sent = cluster.sim.counters().bytes - before;
-            record_measurement(
+            if !exceeds_limit(
                 "bytes sent for a 30,000-byte snapshot",
                 bytes_sent,
                 MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES,
-            );
-            if bytes_sent <= MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES {
+            ) {
                 return Ok(());
             }
             return Err(unmet(

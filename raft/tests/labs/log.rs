@@ -67,7 +67,7 @@ impl Cluster {
         let is_missing_command =
             |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
         let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
-        Err(unmet(
+        let failure = unmet(
             "§5.3",
             format!(
                 "{} s after {} was first proposed to the leader, it had not been delivered to {}.",
@@ -82,7 +82,8 @@ impl Cluster {
                 )
             }),
             self.last_records(&missing),
-        ))
+        );
+        Err(self.explain_election(via, failure))
     }
 
     /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start
@@ -166,6 +167,27 @@ impl Cluster {
         }
     }
 
+    /// Checks that these servers have delivered a command whose leader has since had the time and
+    /// the quorum to commit it.
+    pub(crate) fn check_delivered_to(
+        &self,
+        servers: &[Server],
+        command: &str,
+    ) -> Result<(), Expectation> {
+        if self.deliveries.borrow().count(command.as_bytes(), servers) == servers.len() {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.3",
+            format!(
+                "The leader accepted \"{command}\", but not all of {} delivered it.",
+                list(servers)
+            ),
+            "A leader that keeps its quorum should commit every command that it has accepted.",
+            self.last_records(servers),
+        ))
+    }
+
     /// Checks that no command with the prefix `name` was delivered to any server.
     pub(crate) fn check_never_delivered(
         &self,
@@ -203,7 +225,7 @@ impl Cluster {
             .filter(|(_, length)| *length < max_count)
             .map(|(server, _)| *server)
             .collect();
-        Err(unmet(
+        let failure = unmet(
             "§5.3",
             format!(
                 "{wait_text} after the last fault, not all {max_count} commands had been delivered \
@@ -214,6 +236,7 @@ impl Cluster {
                 "Followers that are reachable should receive all entries.".to_owned()
             }),
             self.last_records(&lagging),
-        ))
+        );
+        Err(self.explain_election(servers, failure))
     }
 }

@@ -1,0 +1,104 @@
+//! Plays rows in a simulated world, under the judge, and collects the evidence for reports.
+
+use crate::cluster::Cluster;
+use crate::set::Set;
+use crate::trace::{Evidence, Trace};
+use crate::{Part, Row, has_passed};
+use labrpc::schema::{Header, Record, RunId, SCHEMA, Stamp};
+use labrpc_sim::{Link, Options};
+use raft::core::{Config, Index, Server};
+use scenario::{Abort, Ending, Expectation, Run, Setting};
+use std::cell::RefCell;
+use std::rc::Rc;
+use tracecheck_judge::Witness;
+
+/// Plays rows until one fails. Returns the run of that row, or of the last one.
+pub(crate) fn play_all(name: &'static str, rows: Vec<Row>) -> Run {
+    let mut last = None;
+    for row in rows {
+        if !has_passed(last.insert(play(name, row))) {
+            break;
+        }
+    }
+    last.expect("a table has rows")
+}
+
+/// Plays a row. If it fails, the report starts with the row's description.
+pub(crate) fn play(name: &'static str, row: Row) -> Run {
+    let Row { description, servers, config, play } = row;
+    let evidence = Rc::<RefCell<Evidence>>::default();
+    let observer = evidence.clone();
+    let observe = move |record: &Record| observer.borrow_mut().observe(record);
+    let mut run = scenario::judged(setting(name, servers, &config), observe, async move |sim| {
+        let trace = Trace::new(sim, evidence);
+        play(&mut Cluster::start(servers, &config, Some(trace)))
+    });
+    match &mut run.ending {
+        Ending::Violation(failure) => failure.sentence.insert_str(0, &(description + " ")),
+        Ending::Expectation(failure) => failure.sentence.insert_str(0, &(description + " ")),
+        Ending::Aborted(Abort::Panic { message, .. }) => *message += &format!(". {description}"),
+        _ => {}
+    }
+    run
+}
+
+/// Sends a request to a process with the student's code. Returns `None` if that code runs in this
+/// process, and the failed run if it ended the other one.
+pub(crate) fn ask_other_process(
+    name: &'static str,
+    request: Vec<u8>,
+) -> Option<Result<Vec<u8>, Box<Run>>> {
+    let mut transport = scenario::connect(0)?;
+    let response = Rc::<RefCell<Option<Vec<u8>>>>::default();
+    let slot = response.clone();
+    let setting = setting(name, Set::first(1), &Part::Elections.config(Set::first(1)));
+    let run = scenario::judged(
+        setting,
+        |_| {},
+        async move |_| {
+            slot.replace(Some(transport(&request)));
+            Ok(())
+        },
+    );
+    Some(response.take().ok_or_else(|| Box::new(run)))
+}
+
+fn setting(name: &str, servers: Set, config: &Config) -> Setting {
+    let header = Header {
+        schema: SCHEMA,
+        run: RunId { name: name.to_owned(), seed: 0 },
+        kit: env!("CARGO_PKG_VERSION").to_owned(),
+        servers: servers.iter().collect(),
+        voters: config.voters.iter().copied().collect(),
+        scripted: Vec::new(),
+        durability: config.durability,
+    };
+    Setting { header, link: Link::reliable(), options: Options::default(), without: &[] }
+}
+
+/// Evidence for reports. Without a trace, there is none.
+impl Cluster {
+    pub(crate) fn last_record(&self, server: Server) -> Option<Stamp> {
+        self.trace.as_ref()?.last_record(server)
+    }
+
+    /// Returns the last record of each of these servers.
+    pub(crate) fn witnesses(&self, servers: Set) -> Vec<Witness> {
+        let stamps = servers.iter().filter_map(|server| self.last_record(server));
+        stamps.map(|at| Witness { at, note: "its last event".to_owned() }).collect()
+    }
+
+    /// Returns the record of the last commit of `index`, or of the last read if that is `None`.
+    pub(crate) fn decision_without_quorum(&self, index: Option<Index>) -> Vec<Witness> {
+        let Some(trace) = &self.trace else { return Vec::new() };
+        let evidence = trace.evidence.borrow();
+        let decision = evidence.decisions.iter().rfind(|(_, decided)| *decided == index);
+        Vec::from_iter(decision.map(|(at, _)| Witness { at: *at, note: "no quorum".to_owned() }))
+    }
+
+    /// Adds to a failure who refused to vote for these servers, and who believes that it leads.
+    pub(crate) fn explain_election(&self, candidates: Set, failure: Expectation) -> Expectation {
+        let Some(trace) = &self.trace else { return failure };
+        trace.evidence.borrow().ballots.explain(&Vec::from_iter(candidates.iter()), failure)
+    }
+}
