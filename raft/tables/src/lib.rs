@@ -83,9 +83,13 @@ pub fn long_outages(name: &'static str, part: Part) -> Run {
 
 /// Tries every membership change among up to four servers. Reads are checked if the core has them.
 pub fn membership_changes(name: &'static str) -> Run {
-    // `raft::can_read` would ask the core in this process, which the grader does not have.
-    let has_reads = has_passed(&judged::play(name, membership::read_trial()));
-    Search::Changes { has_reads }.run(name)
+    Search::Changes { has_reads: has_reads(name) }.run(name)
+}
+
+/// Returns whether the core answers a read when nothing is in the way. `raft::can_read` would ask
+/// the core in this process, which the grader does not have.
+pub fn has_reads(name: &'static str) -> bool {
+    has_passed(&judged::play(name, membership::read_trial()))
 }
 
 /// Like [`membership_changes`], but never checks reads.
