@@ -59,12 +59,13 @@ enum Read {
     InMinority,
     DuringRound,
     AfterElection,
+    AfterRestart,
 }
 
 fn unconfirmed_reads(seed: u64) -> Run {
     let minorities = (2..=5).map(|servers| (Read::InMinority, servers));
     let rounds = [3, 5].map(|servers| (Read::DuringRound, servers));
-    let rows = minorities.chain(rounds).chain([(Read::AfterElection, 3)]);
+    let rows = minorities.chain(rounds).chain([(Read::AfterElection, 3), (Read::AfterRestart, 1)]);
     first_failure(rows.map(|(read, servers)| {
         let setup = Setup::new(UNCONFIRMED_READS.name, servers);
         let run = simulate(seed, setup, async move |cluster| {
@@ -75,12 +76,16 @@ fn unconfirmed_reads(seed: u64) -> Run {
                 Read::InMinority => read_in_minority(&cluster, coordinator).await,
                 Read::DuringRound => read_during_round(&cluster, coordinator).await,
                 Read::AfterElection => read_after_election(&cluster, coordinator).await,
+                Read::AfterRestart => read_after_restart(&cluster, coordinator).await,
             }
         });
         let name = match read {
             Read::InMinority => format!("With the coordinator among {} of", servers / 2),
             Read::DuringRound => "With overlapping gets on".to_owned(),
             Read::AfterElection => "With gets that waited for an election among".to_owned(),
+            Read::AfterRestart => {
+                return ("With a get at a restarted single server".to_owned(), run);
+            }
         };
         (format!("{name} {servers} servers"), run)
     }))
@@ -135,6 +140,14 @@ async fn read_after_election(cluster: &Cluster, coordinator: Server) -> Scenario
     cluster.start_server(successor);
     cluster.start_server(lagging);
     join_all(others.iter().map(|server| get_after(cluster, *server, 0))).await;
+    Ok(())
+}
+
+/// A single server needs no confirmation, but knows nothing to be committed after a restart.
+async fn read_after_restart(cluster: &Cluster, server: Server) -> ScenarioResult {
+    cluster.crash(server);
+    cluster.start_server(server);
+    get_after(cluster, server, 0).await;
     Ok(())
 }
 

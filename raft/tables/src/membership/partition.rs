@@ -51,8 +51,8 @@ fn serve(
         cluster.settle()?;
         let members = latest_members(cluster);
         let is_served = client.is_served(cluster, members);
-        let is_settled = cluster.is_change_complete() || !can_complete && !members.is_joint();
-        if is_served && is_settled || !members.has_quorum_in(cluster.world.connected) {
+        let is_at_rest = cluster.is_change_complete() || !can_complete && !members.is_joint();
+        if is_served && is_at_rest || !members.has_quorum_in(cluster.world.connected) {
             return Ok(members);
         }
         if !is_served && client.has_new_leader(cluster) {

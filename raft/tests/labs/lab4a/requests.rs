@@ -396,9 +396,7 @@ fn reads(seed: u64) -> Run {
     simulate(seed, membership_setup(READS.name, 3, 5), async move |cluster| {
         // Lab 4 does not require lab 3, so this costs no points, whoever has designed the core.
         if !has_reads {
-            labrpc::not_implemented!(
-                "lab3a: reads: this test needs them, and costs nothing without them"
-            );
+            labrpc::not_implemented!("the reads of lab 3A; without them, this test costs nothing");
         }
         cluster.agree_many("before ", 5, &voters(1..=3)).await?;
         cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
