@@ -283,7 +283,7 @@ fn single_server(seed: u64) -> Run {
     simulate(seed, Setup::elections(SINGLE_SERVER.name, 1), async |cluster| {
         let servers = cluster.all();
         if cluster.state(servers[0]).is_some_and(|state| state.role != Role::Follower) {
-            let expected = "Every server starts as a follower, and campaigns when its timer fires.";
+            let expected = "It should start as a follower, and campaign when its timer fires.";
             let witnesses = cluster.last_records(&servers);
             return Err(unmet("§5.2", "s1 did not start as a follower.", expected, witnesses));
         }
