@@ -143,7 +143,7 @@ async fn read_after_election(cluster: &Cluster, coordinator: Server) -> Scenario
     Ok(())
 }
 
-/// A single server needs no confirmation, but knows nothing to be committed after a restart.
+/// A single server needs no confirmation, but its commit index is 0 after a restart.
 async fn read_after_restart(cluster: &Cluster, server: Server) -> ScenarioResult {
     cluster.crash(server);
     cluster.start_server(server);
