@@ -101,7 +101,7 @@ impl RawClient {
     pub(crate) fn invoke(&self, call: KvCall) -> Request {
         self.last_op_id.set(self.last_op_id.get() + 1);
         let op = Op { client_id: self.client_id, op_id: self.last_op_id.get() };
-        self.host.recorder().record(Event::Invoke { op, call: Box::new(call.clone()) }, None, None);
+        self.record(Event::Invoke { op, call: Box::new(call.clone()) });
         Request { op, call }
     }
 
@@ -119,8 +119,7 @@ impl RawClient {
 
     /// Sends a request that the network holds back until it is [delivered](Self::deliver).
     pub(crate) fn send_delayed(&self, request: &Request, to: Server) -> Stamp {
-        let event = Event::KvSend { kind: KvKind::Request, to: to.into(), op: request.op };
-        self.host.recorder().record(event, None, None)
+        self.record(Event::KvSend { kind: KvKind::Request, to: to.into(), op: request.op })
     }
 
     /// Delivers a copy of a delayed request, and gives the server `within_ms` to handle it.
@@ -137,12 +136,15 @@ impl RawClient {
             Some(Response::Refused { taken: false, .. }) => KvOutcome::Failed {},
             _ => KvOutcome::Unknown {},
         };
-        self.host.recorder().record(Event::Return { op: request.op, outcome }, None, None);
+        self.record(Event::Return { op: request.op, outcome });
     }
 
     pub(crate) fn stop(self) {
-        let client_id = self.client_id;
-        self.host.recorder().record(Event::KvslibStop { client_id }, None, None);
+        self.record(Event::KvslibStop { client_id: self.client_id });
+    }
+
+    fn record(&self, event: Event) -> Stamp {
+        self.host.recorder().record(event, None, None)
     }
 }
 

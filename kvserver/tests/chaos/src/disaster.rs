@@ -233,10 +233,10 @@ impl Recovery {
 }
 
 /// Returns how many log entries the clients need at least to change these keys. A transaction
-/// writes `txn-…/a` and `txn-…/b` together.
+/// writes `store-…/a` and `store-…/b` together.
 fn min_write_count(keys: &[&String]) -> u64 {
     let writes = keys.iter().map(|key| match key.rsplit_once('/') {
-        Some((pair, "a" | "b")) if key.starts_with("txn-") => pair,
+        Some((pair, "a" | "b")) if key.starts_with("store-") => pair,
         _ => key.as_str(),
     });
     writes.collect::<BTreeSet<_>>().len() as u64
@@ -312,7 +312,15 @@ mod tests {
     fn only_the_keys_of_one_transaction_count_as_one_write() {
         let count_writes =
             |keys: [&str; 4]| min_write_count(&Vec::from_iter(&keys.map(str::to_owned)));
-        assert_eq!(count_writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
-        assert_eq!(count_writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
+        assert_eq!(
+            count_writes([
+                "store-k/keys/2/a",
+                "store-k/keys/2/b",
+                "store-k/keys/4/a",
+                "store-k/keys/4/b"
+            ]),
+            2
+        );
+        assert_eq!(count_writes(["k/a", "k/b", "store-k/keys/2/a", "store-k/keys/4/b"]), 4);
     }
 }
