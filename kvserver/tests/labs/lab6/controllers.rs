@@ -53,6 +53,27 @@ pub(super) struct RunningController {
 }
 
 impl World {
+    pub(super) async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
+        self.run_controller(Task::Alone(Change::Join(groups.to_vec()))).await
+    }
+
+    pub(super) async fn leave(&self, groups: &[GroupId]) -> ScenarioResult {
+        self.run_controller(Task::Alone(Change::Leave(groups.to_vec()))).await
+    }
+
+    /// Crashes a group and starts a change that needs it. Returns when the change has had time to
+    /// get stuck.
+    pub(super) async fn start_with_group_down(
+        &self,
+        down_group: GroupId,
+        change: Change,
+    ) -> RunningController {
+        self.crash_group(down_group);
+        let controller = self.start_controller(Task::Alone(change), None);
+        self.sleep_ms(300).await;
+        controller
+    }
+
     /// Starts a controller. With a quota, only that many of its messages leave it.
     pub(super) fn start_controller(&self, task: Task, quota: Option<Quota>) -> RunningController {
         let gate = Rc::new(Gate::default());

@@ -3,12 +3,12 @@
 use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{Client, Workload, append, get};
-use super::controllers::{RunningController, Task};
+use super::controllers::Task;
 use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::design_violation;
 use kvclient::protocol::KvCall;
 use kvclient::shards::{Change, GroupId, SHARDS, Shard};
-use scenario::{Expectation, Run, Scenario, ScenarioResult};
+use scenario::{Expectation, Run, Scenario};
 use std::time::Duration;
 
 /// The scenarios, from easy to hard.
@@ -47,29 +47,6 @@ const ADVERSARY: Scenario = Scenario {
     seeded: true,
     run: |seed| adversary::run(seed, ADVERSARY.name, Controllers::One),
 };
-
-impl World {
-    pub(super) async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
-        self.run_controller(Task::Alone(Change::Join(groups.to_vec()))).await
-    }
-
-    pub(super) async fn leave(&self, groups: &[GroupId]) -> ScenarioResult {
-        self.run_controller(Task::Alone(Change::Leave(groups.to_vec()))).await
-    }
-
-    /// Crashes a group and starts a change that needs it. Returns when the change has had time to
-    /// get stuck.
-    pub(super) async fn start_with_group_down(
-        &self,
-        down_group: GroupId,
-        change: Change,
-    ) -> RunningController {
-        self.crash_group(down_group);
-        let controller = self.start_controller(Task::Alone(change), None);
-        self.sleep_ms(300).await;
-        controller
-    }
-}
 
 const JOIN: Scenario = Scenario {
     name: "lab6b_01_join",
