@@ -135,7 +135,7 @@ pub(crate) struct Repeats<'a, S> {
     cases: Vec<Case>,
 }
 
-/// How often a request is sent, and how long each attempt may take in virtual milliseconds.
+/// The number of attempts per request, and the timeout of each in virtual milliseconds.
 const ATTEMPTS: usize = 6;
 const ATTEMPT_MS: u64 = 4_000;
 /// A server need not respond to a request whose client has moved on.

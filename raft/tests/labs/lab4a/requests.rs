@@ -394,7 +394,7 @@ pub(super) const READS: Scenario = Scenario {
 fn reads(seed: u64) -> Run {
     let has_reads = raft_tables::has_reads(READS.name);
     simulate(seed, membership_setup(READS.name, 3, 5), async move |cluster| {
-        // Lab 4 does not require lab 3, so this costs no points, whoever has designed the core.
+        // Lab 4 does not require lab 3, so a core without reads loses no points here.
         if !has_reads {
             labrpc::not_implemented!("the reads of lab 3A; without them, this test costs nothing");
         }
