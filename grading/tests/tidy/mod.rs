@@ -119,6 +119,7 @@ const ALLOWED_DEPENDENCIES: &str = "
 raftlab-types:
 tracecheck-schema: raftlab-types
 tracecheck-judge: raftlab-types tracecheck-schema
+tracecheck-rules: tracecheck-judge tracecheck-schema
 tracecheck: tracecheck-judge tracecheck-schema raftlab-table
 labrpc: raftlab-tokio tracecheck-schema
 labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
@@ -140,7 +141,7 @@ raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-sch
 raftlab-lesson: chaos raft raftlab-kvserver
 raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
 adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
-protocol: labrpc raftlab-tokio
+protocol: labrpc raftlab-tokio tracecheck-rules
 protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
 monitors: labrpc raftlab-types scenario tracecheck-judge
 raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge

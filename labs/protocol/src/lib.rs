@@ -10,6 +10,7 @@
 mod calls;
 mod events;
 mod node;
+mod program;
 mod tcp;
 
 pub use calls::{CALL_TIMEOUT, MAX_MESSAGE_CHARS, Network, Stub};
@@ -17,7 +18,8 @@ pub use events::{header, install_subscriber, record_with};
 pub use labrpc::context;
 pub use labrpc::schema::{Node as NodeId, Server};
 pub use node::Node;
-pub use tcp::main;
+pub use program::main;
+pub use tracecheck_rules::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
 
 #[doc(hidden)]
 pub use {events::STATE_TARGET, tracing};

@@ -1,138 +1,22 @@
-//! Runs one node as a process, with TCP, a real disk and a trace file.
+//! Carries a node's calls over TCP.
 
 use crate::calls::Network;
-use crate::events::{header, install_subscriber, record_with};
-use crate::node::Node;
-use labrpc::real::{FileDisk, HostOptions, OpenError, RealHost};
-use labrpc::schema::{self, ParseNodeError, Record, RunId, Server};
+use labrpc::schema::{Node, Server};
 use labrpc::tcp::{Connection, Listener, Options};
-use labrpc::{Handler, JsonLines, LocalBoxFuture, Packet, Recorder, ServiceHandler, Sink, Wire};
+use labrpc::{Handler, LocalBoxFuture, Packet, ServiceHandler, Wire};
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
 use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tarpc::{RequestName, ServerError};
 
-const USAGE: &str = "Pass the node, a directory for data and traces, and the addresses of all \
-                     servers, for example: s1 data localhost:7001 localhost:7002 localhost:7003";
-
 #[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error("missing arguments. {USAGE}")]
-    Usage,
-    #[error("{0}. {USAGE}")]
-    Node(#[from] ParseNodeError),
-    #[error(
-        "cannot start {0}: it is neither a client nor one of the {1} servers that have an address. \
-         {USAGE}"
-    )]
-    NoAddress(schema::Node, u8),
-    #[error("cannot listen on {0}: {1}. Choose another address")]
-    Listen(String, io::Error),
-    #[error("cannot write {}: {}. Choose another directory", .0.display(), .1)]
-    Trace(PathBuf, io::Error),
-    #[error(transparent)]
-    Disk(#[from] OpenError),
-    #[error("cannot start: {0}")]
-    Start(#[from] io::Error),
-}
-
-/// The `main` of a program that runs one node: `PROGRAM NODE DIRECTORY ADDRESS…`, with the
-/// addresses of s1, s2 and so on.
-///
-/// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns.
-/// Each start writes a trace file to the directory. Connections are neither encrypted nor
-/// authenticated.
-pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
-    install_subscriber();
-    let arguments: Vec<String> =
-        std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    let Err(error) = run(&arguments, server, client) else { return ExitCode::SUCCESS };
-    eprintln!("error: {error}");
-    ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) {
-        2
-    } else {
-        1
-    })
-}
-
-fn run(
-    arguments: &[String],
-    server: fn(Node),
-    client: impl AsyncFnOnce(Node),
-) -> Result<(), Error> {
-    let [id, directory, addresses @ ..] = arguments else { return Err(Error::Usage) };
-    let servers =
-        u8::try_from(addresses.len()).ok().filter(|count| *count > 0).ok_or(Error::Usage)?;
-    let id: schema::Node = id.to_lowercase().parse()?;
-    let address = match id {
-        schema::Node::Server(Server(number)) if number <= servers => {
-            Some(&addresses[usize::from(number) - 1])
-        }
-        schema::Node::Client(_) => None,
-        _ => return Err(Error::NoAddress(id, servers)),
-    };
-    let disk = FileDisk::open(Path::new(directory).join(id.to_string()))?;
-    let path = Path::new(directory).join(format!("{id}-{}.jsonl", disk.incarnation()));
-    // All processes of a run must write the same header.
-    let header = header(RunId { name: "tcp".to_owned(), seed: 0 }, servers);
-    let lines = File::create(&path).and_then(|file| JsonLines::new(file, &header));
-    let lines = lines.map_err(|error| Error::Trace(path.clone(), error))?;
-    let recorder = Recorder::new(Rc::new(TraceFile { lines, path }), id, disk.incarnation());
-    let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
-    let connect = |address| Rc::new(Connection::new(address, Options::default()));
-    let run_node = async {
-        let tcp = TcpNetwork {
-            connections: addresses.iter().map(connect).collect(),
-            services: Services::default(),
-        };
-        let services = tcp.services.clone();
-        let node = Node::start(host, Rc::new(disk), Rc::new(tcp), servers);
-        let Some(address) = address else {
-            client(node).await;
-            return Ok(());
-        };
-        let listener =
-            Listener::bind(address).await.map_err(|error| Error::Listen(address.clone(), error))?;
-        server(node);
-        let _server =
-            labrpc::tcp::serve(listener, ServiceHandler::new(id, Rc::new(|| None), services));
-        std::future::pending().await
-    };
-    record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
-}
-
-struct TraceFile {
-    lines: JsonLines<File>,
-    path: PathBuf,
-}
-
-impl Sink for TraceFile {
-    fn now_ns(&self) -> u64 {
-        SystemTime::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO).as_nanos() as u64
-    }
-
-    fn take(&self, record: Record) {
-        self.lines.write(&record);
-        // A trace with a gap could not be judged, whereas a crash is something that the protocol
-        // expects.
-        if let Err(error) = self.lines.finish() {
-            eprintln!("error: {}", Error::Trace(self.path.clone(), error));
-            std::process::exit(1);
-        }
-    }
-
-    fn keeps(&self) -> bool {
-        true
-    }
-}
+#[error("cannot listen on {0}: {1}. Choose another address")]
+pub(crate) struct ListenError(String, io::Error);
 
 /// A request for any service, so that a server needs only one port.
 #[derive(Debug, Serialize, Deserialize)]
@@ -149,9 +33,32 @@ impl RequestName for Envelope {
 
 type Link = Rc<Connection<Envelope, Packet<Vec<u8>>>>;
 
-struct TcpNetwork {
+pub(crate) struct TcpNetwork {
     connections: Vec<Link>,
     services: Services,
+    _server: Option<Box<dyn Any>>,
+}
+
+impl TcpNetwork {
+    /// Joins the network of the servers with these addresses.
+    pub(crate) async fn start(id: Node, addresses: &[String]) -> Result<TcpNetwork, ListenError> {
+        let connect = |address| Rc::new(Connection::new(address, Options::default()));
+        let services = Services::default();
+        let mut server: Option<Box<dyn Any>> = None;
+        if let Some(Server(number)) = id.server() {
+            let address = &addresses[usize::from(number) - 1];
+            let listener = Listener::bind(address)
+                .await
+                .map_err(|error| ListenError(address.clone(), error))?;
+            let handler = ServiceHandler::new(id, Rc::new(|| None), services.clone());
+            server = Some(Box::new(labrpc::tcp::serve(listener, handler)));
+        }
+        Ok(TcpNetwork {
+            connections: addresses.iter().map(connect).collect(),
+            services,
+            _server: server,
+        })
+    }
 }
 
 impl Network for TcpNetwork {

@@ -1,11 +1,12 @@
 //! The simulated cluster of one run, as its test controls it.
 
 use crate::linearizability::{History, Model};
-use crate::trace::Violation;
+use crate::recorder::current_recorder;
 use adversary::{Adversary, Target};
 use labrpc::schema::{self, Event, Server};
-use labrpc::{Handler, Recorder, Wire};
+use labrpc::{Handler, Wire};
 use labrpc_sim::Sim;
+use protocol::Violation;
 use protocol::{Network, Node};
 use scenario::ScenarioResult;
 use std::cell::{Cell, RefCell};
@@ -68,13 +69,6 @@ impl Network for SimNetwork {
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
         self.sim.serve(self.id, service, handler);
     }
-}
-
-/// Returns the recorder of the node whose code is running, or else the test's.
-pub(crate) fn current_recorder(sim: &Sim) -> Recorder {
-    labrpc_sim::current_turn()
-        .and_then(|(node, _)| sim.recorder(node))
-        .unwrap_or_else(|| sim.controller())
 }
 
 impl Cluster {

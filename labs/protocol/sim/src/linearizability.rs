@@ -4,9 +4,9 @@
 //!
 //! The judge's own checker is much faster, but relies on what gets and puts do.
 
-use crate::trace::Violation;
 use labrpc::Recorder;
 use labrpc::schema::{Event, Fields, Stamp};
+use protocol::Violation;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -1,24 +1,17 @@
-//! Runs tests in the labs' harness, and adds the rules' verdicts to each run.
+//! Runs tests in the labs' harness.
 
-use crate::cluster::{Cluster, Histories, current_recorder};
-use crate::rule::Rule;
-use crate::trace::{Trace, Violation};
+use crate::cluster::{Cluster, Histories};
+use crate::recorder::current_recorder;
+use crate::verdicts::{self, LINEARIZABILITY};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
 use labrpc_sim::{Link, Options, Sim};
-use protocol::Node;
-use scenario::{Ending, Run, Scenario, Setting};
+use protocol::{Node, Rule};
+use scenario::{Run, Scenario, Setting};
 use std::cell::RefCell;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::OnceLock;
-use tracecheck::{RuleInfo, Verdict};
-
-static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
-    "linearizability",
-    "Every operation appears to take effect at one instant between its call and its return.",
-    "",
-);
 
 /// A scenario: a story that runs with many seeds. When it ends, so do all faults.
 pub struct Test {
@@ -39,6 +32,11 @@ impl Test {
     {
         let body = Box::new(move |cluster| Box::pin(body(cluster)) as _);
         Test { name, description, servers: 3, points: 0, optional: &[], story: body }
+    }
+
+    /// Returns its name.
+    pub fn name(&self) -> &'static str {
+        self.name
     }
 
     /// Sets the number of servers.
@@ -128,77 +126,6 @@ fn run(seed: u64) -> Run {
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
     let recorder = move || world.borrow().as_ref().map(current_recorder);
     let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
-    // The only expectation is that clients return, and by then the servers have had their time.
-    let is_complete = matches!(run.ending, Ending::Completed | Ending::Expectation(_));
-    let trace = Trace::new(&run.records, &run.header.servers, is_complete);
-    let mut results: Vec<_> =
-        suite.rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
-    results.extend(histories.borrow().iter().map(|judge| {
-        let no_result_error =
-            || Violation::undecided("no operation in the history returned a result.".to_owned());
-        (
-            &LINEARIZABILITY,
-            judge().and_then(|count| if count > 0 { Ok(count) } else { Err(no_result_error()) }),
-        )
-    }));
-    for (rule, result) in results {
-        let verdict = verdict(&run, rule, result);
-        run.verdicts.push(rule, verdict);
-    }
-    stop_at_first_violation(&mut run);
+    verdicts::add(&mut run, &suite.rules, &histories);
     run
-}
-
-fn verdict(run: &Run, rule: &'static RuleInfo, result: Result<usize, Violation>) -> Verdict {
-    match result {
-        Ok(0) => Verdict::Vacuous,
-        Ok(count) => Verdict::Pass(count as u64),
-        Err(Violation { message, is_undecided: true, .. }) => {
-            Verdict::Unknown(tracecheck::escape_control(&message))
-        }
-        Err(Violation { message, mut witnesses, .. }) => {
-            witnesses.sort_by_cached_key(|witness| {
-                run.records.iter().position(|record| record.at == witness.at)
-            });
-            for witness in &mut witnesses {
-                witness.note = tracecheck::escape_control(&witness.note);
-            }
-            let sentence = tracecheck::escape_control(&message);
-            Verdict::Fail(tracecheck::Violation {
-                rule,
-                sentence,
-                witnesses,
-                expected: None,
-                loses_data: false,
-            })
-        }
-    }
-}
-
-/// What follows a violation is often only its consequence, including a timeout or a panic.
-fn stop_at_first_violation(run: &mut Run) {
-    // A violation that only the complete run shows, such as a missing event, needs all records.
-    let end = |violation: &tracecheck::Violation| {
-        let last = violation
-            .witnesses
-            .last()
-            .and_then(|last| run.records.iter().position(|record| record.at == last.at));
-        let rule = SUITE
-            .get()
-            .and_then(|suite| suite.rules.iter().find(|rule| rule.info == *violation.rule));
-        let is_shown = |last: &usize| {
-            let trace = Trace::new(&run.records[..=*last], &run.header.servers, false);
-            rule.is_none_or(|rule| rule.judge(&trace).is_err())
-        };
-        last.filter(is_shown).map_or(run.records.len(), |last| last + 1)
-    };
-    let first = run
-        .verdicts
-        .failed()
-        .map(|violation| (end(violation), violation))
-        .min_by_key(|(end, _)| *end);
-    let Some((end, violation)) = first else { return };
-    run.ending = Ending::Violation(violation.clone());
-    run.records.truncate(end);
-    run.virtual_ns = run.records.last().map_or(0, |record| record.t_ns);
 }

@@ -1,11 +1,11 @@
 //! Rules: the common kinds, and any function over events.
 
 use crate::trace::{Event, Trace, Violation};
-use labrpc::schema::{Fields, Node, format_fields};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
-use tracecheck::RuleInfo;
+use tracecheck_judge::RuleInfo;
+use tracecheck_schema::{Fields, Node, format_fields};
 
 /// The number of other events with the same key that a report shows.
 const MAX_RELATED: usize = 5;
@@ -82,7 +82,8 @@ type Check = Box<dyn Fn(&Trace<'_>) -> Result<usize, Violation> + Send + Sync>;
 
 /// Something that must be true in every run.
 pub struct Rule {
-    pub(crate) info: RuleInfo,
+    /// Its name and description.
+    pub info: RuleInfo,
     key: &'static [&'static str],
     check: Check,
 }
@@ -103,7 +104,7 @@ impl Rule {
 
     /// Returns the number of cases that the rule checked, or the first violation together with
     /// related events.
-    pub(crate) fn judge(&self, trace: &Trace<'_>) -> Result<usize, Violation> {
+    pub fn judge(&self, trace: &Trace<'_>) -> Result<usize, Violation> {
         (self.check)(trace).map_err(|mut violation| {
             let is_witness =
                 |event: &Event| violation.witnesses.iter().any(|witness| witness.at == event.at);

@@ -1,11 +1,11 @@
 //! A run as rules see it: the `tracing` events, and their happened-before order.
 
-use labrpc::schema::{self, Fields, Node, Record, Server, Stamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use tracecheck::Witness;
-use tracecheck::order::Order;
+use tracecheck_judge::Witness;
+use tracecheck_judge::order::Order;
+use tracecheck_schema::{self as schema, Fields, Node, Record, Server, Stamp};
 
 /// A `tracing` event.
 #[derive(Clone, Debug)]
@@ -56,11 +56,8 @@ pub struct Trace<'a> {
 }
 
 impl<'a> Trace<'a> {
-    pub(crate) fn new(
-        records: &'a [Record],
-        servers: &'a [Server],
-        is_complete: bool,
-    ) -> Trace<'a> {
+    /// Collects the events of a run.
+    pub fn new(records: &'a [Record], servers: &'a [Server], is_complete: bool) -> Trace<'a> {
         let mut order = Order::new();
         let mut events = Vec::new();
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
@@ -102,10 +99,14 @@ impl<'a> Trace<'a> {
 
 /// What a rule found: one sentence, and the events that prove it.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Violation {
-    pub(crate) message: String,
-    pub(crate) witnesses: Vec<Witness>,
-    pub(crate) is_undecided: bool,
+    /// What happened.
+    pub message: String,
+    /// The records that prove it.
+    pub witnesses: Vec<Witness>,
+    /// Whether the rule could not be judged.
+    pub is_undecided: bool,
 }
 
 impl Violation {
@@ -120,12 +121,15 @@ impl Violation {
         self.shown_at(event.at, note)
     }
 
-    pub(crate) fn shown_at(mut self, at: Stamp, note: impl Into<String>) -> Violation {
+    /// Adds any record that proves it.
+    #[must_use]
+    pub fn shown_at(mut self, at: Stamp, note: impl Into<String>) -> Violation {
         self.witnesses.push(Witness { at, note: note.into() });
         self
     }
 
-    pub(crate) fn undecided(message: String) -> Violation {
+    /// Says why a rule cannot be judged, which is never a pass.
+    pub fn undecided(message: String) -> Violation {
         Violation { is_undecided: true, ..Violation::new(message) }
     }
 }

@@ -1,0 +1,67 @@
+//! Tests small projects as their authors would, and reads the reports.
+//!
+//! The program starts itself for each [`Case`], and then is that project's test program.
+
+mod faults;
+mod libraries;
+mod models;
+mod rules;
+
+use libtest_mimic::{Arguments, Trial};
+use protocol::Node;
+use protocol_sim::{Rule, Test};
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+const CASE_VARIABLE: &str = "PROTOCOL_CASE";
+
+/// A project with one test, and what should come of it.
+struct Case {
+    test: Test,
+    start: fn(Node),
+    rules: Vec<Rule>,
+    seeds: u32,
+    /// Phrases of the report. If there are none, the test must pass.
+    report: &'static [&'static str],
+}
+
+impl Case {
+    /// Returns a case whose servers do nothing, and which must pass with one seed.
+    fn new(test: Test) -> Case {
+        Case { test, start: |_| {}, rules: Vec::new(), seeds: 1, report: &[] }
+    }
+
+    fn check(&self) {
+        let output = Command::new(std::env::current_exe().expect("the program has a path"))
+            .env(CASE_VARIABLE, self.test.name())
+            .env("RAFTLAB_SEEDS", self.seeds.to_string())
+            .output()
+            .expect("the program starts");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(output.status.success(), self.report.is_empty(), "{text}");
+        for phrase in self.report {
+            assert!(words.contains(phrase), "the report lacks `{phrase}`:\n{text}");
+        }
+    }
+}
+
+fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+fn main() -> ExitCode {
+    let modules = [faults::cases, libraries::cases, models::cases, rules::cases];
+    let mut cases = modules.into_iter().flat_map(|cases| cases());
+    if let Ok(name) = std::env::var(CASE_VARIABLE) {
+        let case = cases.find(|case| case.test.name() == name).expect("the case exists");
+        return protocol_sim::main(case.start, case.rules, vec![case.test]);
+    }
+    let trial = |case: Case| {
+        Trial::test(case.test.name(), move || {
+            case.check();
+            Ok(())
+        })
+    };
+    libtest_mimic::run(&Arguments::from_args(), cases.map(trial).collect()).exit_code()
+}

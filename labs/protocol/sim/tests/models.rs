@@ -1,0 +1,7 @@
+//! Linearizability.
+
+use crate::Case;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![]
+}

@@ -1,0 +1,7 @@
+//! Rules and their reports.
+
+use crate::Case;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![]
+}

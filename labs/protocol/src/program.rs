@@ -1,0 +1,118 @@
+//! Runs one node as a process, with TCP, a real disk and a trace file.
+
+use crate::events::{header, install_subscriber, record_with};
+use crate::node::Node;
+use crate::tcp::{ListenError, TcpNetwork};
+use labrpc::real::{FileDisk, HostOptions, OpenError, RealHost};
+use labrpc::schema::{self, ParseNodeError, Record, RunId, Server};
+use labrpc::{JsonLines, Recorder, Sink};
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+const USAGE: &str = "Pass the node, a directory for data and traces, and the addresses of all \
+                     servers, for example: s1 data localhost:7001 localhost:7002 localhost:7003";
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("missing arguments. {USAGE}")]
+    Usage,
+    #[error("{0}. {USAGE}")]
+    Node(#[from] ParseNodeError),
+    #[error(
+        "cannot start {0}: it is neither a client nor one of the {1} servers that have an address. \
+         {USAGE}"
+    )]
+    NoAddress(schema::Node, u8),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error("cannot write {}: {}. Choose another directory", .0.display(), .1)]
+    Trace(PathBuf, io::Error),
+    #[error(transparent)]
+    Disk(#[from] OpenError),
+    #[error("cannot start: {0}")]
+    Start(#[from] io::Error),
+}
+
+/// The `main` of a program that runs one node: `PROGRAM NODE DIRECTORY ADDRESS…`, with the
+/// addresses of s1, s2 and so on.
+///
+/// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns.
+/// Each start writes a trace file to the directory. Connections are neither encrypted nor
+/// authenticated.
+pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
+    install_subscriber();
+    let arguments: Vec<String> =
+        std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    let Err(error) = run(&arguments, server, client) else { return ExitCode::SUCCESS };
+    eprintln!("error: {error}");
+    ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) {
+        2
+    } else {
+        1
+    })
+}
+
+fn run(
+    arguments: &[String],
+    server: fn(Node),
+    client: impl AsyncFnOnce(Node),
+) -> Result<(), Error> {
+    let [id, directory, addresses @ ..] = arguments else { return Err(Error::Usage) };
+    let servers =
+        u8::try_from(addresses.len()).ok().filter(|count| *count > 0).ok_or(Error::Usage)?;
+    let id: schema::Node = id.to_lowercase().parse()?;
+    match id {
+        schema::Node::Server(Server(number)) if number <= servers => {}
+        schema::Node::Client(_) => {}
+        _ => return Err(Error::NoAddress(id, servers)),
+    }
+    let disk = FileDisk::open(Path::new(directory).join(id.to_string()))?;
+    let path = Path::new(directory).join(format!("{id}-{}.jsonl", disk.incarnation()));
+    // All processes of a run must write the same header.
+    let header = header(RunId { name: "tcp".to_owned(), seed: 0 }, servers);
+    let lines = File::create(&path).and_then(|file| JsonLines::new(file, &header));
+    let lines = lines.map_err(|error| Error::Trace(path.clone(), error))?;
+    let recorder = Recorder::new(Rc::new(TraceFile { lines, path }), id, disk.incarnation());
+    let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
+    let run_node = async {
+        let network = TcpNetwork::start(id, addresses).await?;
+        let node = Node::start(host, Rc::new(disk), Rc::new(network), servers);
+        if id.server().is_none() {
+            client(node).await;
+            return Ok(());
+        }
+        server(node.clone());
+        // The node keeps its listener open.
+        std::future::pending().await
+    };
+    record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
+}
+
+struct TraceFile {
+    lines: JsonLines<File>,
+    path: PathBuf,
+}
+
+impl Sink for TraceFile {
+    fn now_ns(&self) -> u64 {
+        SystemTime::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO).as_nanos() as u64
+    }
+
+    fn take(&self, record: Record) {
+        self.lines.write(&record);
+        // A trace with a gap could not be judged, whereas a crash is something that the protocol
+        // expects.
+        if let Err(error) = self.lines.finish() {
+            eprintln!("error: {}", Error::Trace(self.path.clone(), error));
+            std::process::exit(1);
+        }
+    }
+
+    fn keeps(&self) -> bool {
+        true
+    }
+}
