@@ -74,12 +74,17 @@ pub async fn refuse<T>(kind: ErrorKind, message: String) -> T {
     std::future::pending().await
 }
 
-/// Returns the context that tarpc's generated methods require. Its deadline is not used.
+/// Returns the context that tarpc's generated methods require. The labs do not use its deadline.
 pub fn context() -> Context {
     thread_local! {
         // Creating a context reads the real clock and the current span, which takes as long as a
         // simulated call.
-        static CONTEXT: Context = tarpc::context::current();
+        static CONTEXT: Context = {
+            let mut context = tarpc::context::current();
+            // Tells `protocol` that nobody has chosen this deadline.
+            context.trace_context.trace_id = 1.into();
+            context
+        };
     }
     CONTEXT.with(|context| *context)
 }

@@ -127,6 +127,7 @@ labrpc-interpose:
 raftlab-tokio:
 raft: raftlab-types labrpc
 raft-wal: raft labrpc
+protocol-raft: labrpc protocol raft raftlab-tokio
 kvclient: raftlab-types labrpc raftlab-tokio
 kvserver: labrpc raft raftlab-tokio kvclient
 kv-store:

@@ -106,7 +106,31 @@ impl Sim {
 
     /// Applies these settings to every link. Links that are cut stay cut.
     pub fn links(&self, link: &Link) {
-        self.world.network.links.change_all(link);
+        if !self.world.faults.has_ended.get() {
+            self.world.network.links.change_all(link);
+        }
+    }
+
+    /// From now on, every link delivers its messages in order and at most once. It can still lose
+    /// them.
+    pub fn keep_order(&self) {
+        self.world.network.fifo.enable();
+    }
+
+    /// Ends the faults of all links, and the pauses, wrong clocks and planned crashes of these
+    /// nodes. Later faults have no effect. Nodes that are down stay down.
+    pub fn end_faults(&self, nodes: &[Node]) {
+        let servers: Vec<Server> = nodes.iter().filter_map(|node| node.server()).collect();
+        self.heal_all(&servers);
+        self.world.network.links.reset();
+        self.world.faults.has_ended.set(true);
+        for node in nodes {
+            if let Some(server) = node.server() {
+                self.resume(server);
+            }
+            self.crash_at_point(*node, 0);
+            self.set_clock(*node, 0);
+        }
     }
 
     /// Changes the link from one node to another, in this direction only. To cut it, use

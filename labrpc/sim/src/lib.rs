@@ -23,6 +23,7 @@ mod clock;
 mod disk;
 mod executor;
 mod faults;
+mod fifo;
 mod host;
 mod incarnation;
 mod intercept;

@@ -112,6 +112,13 @@ impl Links {
         }
     }
 
+    /// Makes every link reliable and idle.
+    pub(crate) fn reset(&self) {
+        self.overrides.take();
+        self.default.take();
+        self.busy_until.take();
+    }
+
     /// Reads the link in one direction between two nodes.
     pub(crate) fn read<T>(&self, from: Node, to: Node, read: impl FnOnce(&Link) -> T) -> T {
         match self.overrides.borrow().get(&(from, to)) {

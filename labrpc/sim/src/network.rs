@@ -1,6 +1,7 @@
 //! The network: carries calls over links that delay, lose, duplicate and reorder messages.
 
 use crate::clock::{Action, Clock, register};
+use crate::fifo::Fifo;
 use crate::incarnation::Incarnation;
 use crate::intercept::{Handling, Interceptor, Message, MessageType};
 use crate::link::{Link, Links};
@@ -39,6 +40,7 @@ pub(crate) struct Network {
     /// Records lost messages.
     recorder: Recorder,
     pub(crate) links: Links,
+    pub(crate) fifo: Fifo,
     pub(crate) interceptor: RefCell<Option<Interceptor>>,
     rng: RefCell<Stream>,
     counters: RefCell<Counters>,
@@ -59,6 +61,7 @@ impl Network {
             faults,
             recorder,
             links: Links::default(),
+            fifo: Fifo::default(),
             interceptor: RefCell::default(),
             rng: RefCell::new(Stream::new(seed, "network")),
             counters: RefCell::default(),
@@ -103,7 +106,11 @@ impl Network {
     }
 
     pub(crate) fn schedule(&self, delay: u64, action: impl FnOnce() + 'static) {
-        self.clock.schedule(self.clock.now() + delay, Action::Callback(Box::new(action)));
+        self.schedule_boxed(delay, Box::new(action));
+    }
+
+    fn schedule_boxed(&self, delay: u64, action: Box<dyn FnOnce()>) {
+        self.clock.schedule(self.clock.now() + delay, Action::Callback(action));
     }
 }
 
@@ -185,8 +192,8 @@ impl Call {
             (Handling::Lose, true) => "lose a reply",
             (Handling::Hold(_), false) => "delay a request",
             (Handling::Hold(_), true) => "delay a reply",
-            (Handling::Repeat(_), false) => "repeat a request",
-            (Handling::Repeat(_), true) => return None,
+            (Handling::Repeat(_), false) if !network.fifo.is_enabled() => "repeat a request",
+            (Handling::Repeat(_), _) => return None,
         };
         network.faults.next_loss(from, to, action).then_some(handling)
     }
@@ -212,9 +219,9 @@ impl Call {
             Some(Handling::Lose) => return self.lose(Some(&request), false, "dropped at random"),
             Some(Handling::Hold(latch)) => {
                 self.was_held.set(true);
-                return latch.hold(move || {
-                    self.wire.network.clone().schedule(0, move || self.serve(request))
-                });
+                let serve = self.in_order(false, |call| call.serve(request));
+                let network = network.clone();
+                return latch.hold(move || network.schedule(0, serve));
             }
             Some(Handling::Repeat(latch)) => {
                 let call = self.clone();
@@ -229,7 +236,7 @@ impl Call {
             let delay = self.delay_without_loss(&delay_ns);
             return self.clone().arrive_after(delay, request);
         }
-        if network.chance(duplicate_requests) {
+        if network.chance(duplicate_requests) && !network.fifo.is_enabled() {
             let delay = network.delay(&delay_ns);
             if network.faults.next_loss(from, to, "repeat a request") {
                 self.clone().arrive_after(delay, request.clone());
@@ -241,7 +248,18 @@ impl Call {
 
     fn arrive_after(self: Rc<Self>, delay: u64, request: Packet<Vec<u8>>) {
         let delay = delay + self.transmission_time(request.body.len(), false);
-        self.wire.network.clone().schedule(delay, move || self.arrive(request));
+        self.wire.network.schedule_boxed(delay, self.in_order(false, |call| call.arrive(request)));
+    }
+
+    /// Returns what to call when the request or the reply reaches the end of its link.
+    fn in_order(
+        self: &Rc<Self>,
+        is_reply: bool,
+        deliver: impl FnOnce(Rc<Self>) + 'static,
+    ) -> Box<dyn FnOnce()> {
+        let Network { fifo, clock, .. } = &*self.wire.network;
+        let call = self.clone();
+        fifo.send(clock, self.sender_and_receiver(is_reply), move || deliver(call))
     }
 
     /// Returns how long the link takes to transmit a message.
@@ -296,8 +314,8 @@ impl Call {
             None | Some(Handling::Repeat(_)) => {}
             Some(Handling::Lose) => return self.lose(packet, true, "dropped at random"),
             Some(Handling::Hold(latch)) => {
-                let slot = self.slot.clone();
-                return latch.hold(move || slot.fill(response.map_err(RpcError::Server)));
+                let result = response.map_err(RpcError::Server);
+                return latch.hold(self.in_order(true, |call| call.slot.fill(result)));
             }
         }
         let delay = if network.chance(lose_replies) {
@@ -317,7 +335,7 @@ impl Call {
             delay
         };
         let delay = delay + self.transmission_time(bytes, true);
-        network.clone().schedule(delay, move || self.deliver_reply(response));
+        network.schedule_boxed(delay, self.in_order(true, |call| call.deliver_reply(response)));
     }
 
     fn deliver_reply(&self, response: Result<Packet<Vec<u8>>, ServerError>) {

@@ -117,6 +117,8 @@ pub(crate) struct FaultCounter {
     /// The group of the last fault, and when it happened.
     last_group: Cell<Option<(Group, u64)>>,
     log: RefCell<FaultLog>,
+    /// Whether all further faults and losses are left out.
+    pub(crate) has_ended: Cell<bool>,
 }
 
 impl FaultCounter {
@@ -128,6 +130,7 @@ impl FaultCounter {
             loss_count: Cell::default(),
             last_group: Cell::default(),
             log: RefCell::default(),
+            has_ended: Cell::default(),
         }
     }
 
@@ -148,7 +151,7 @@ impl FaultCounter {
         self.last_group.set(group);
         let number = self.fault_count.get();
         let is_included = self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
-        is_included.then_some(number)
+        (is_included && !self.has_ended.get()).then_some(number)
     }
 
     /// Records a fault that had an effect, as `verb what`. Further calls with the same number
@@ -169,7 +172,8 @@ impl FaultCounter {
     pub(crate) fn next_loss(&self, from: Node, to: Node, action: &'static str) -> bool {
         let number = self.loss_count.get() + 1;
         self.loss_count.set(number);
-        let is_included = self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
+        let is_included = !self.has_ended.get()
+            && self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
         if is_included {
             let loss = Loss { number, t_ns: self.clock.now(), from, to, action };
             self.log.borrow_mut().losses.push(loss);

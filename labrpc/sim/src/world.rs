@@ -230,6 +230,7 @@ impl World {
             self.nodes.clear();
         });
         self.network.interceptor.take();
+        self.network.fifo.clear();
         self.clock.clear();
         labrpc::system::simulate(None);
     }

@@ -119,6 +119,10 @@ impl Adversary {
         for _ in 0..self.dice.draw(0..=2) {
             self.arm_trap(self.draw_trap(self.draw_message_fault()));
         }
+        if self.model.borrow().max_crashed.is_some() {
+            let trap = self.draw_trap(Disruption::Server(Fault::Crash));
+            self.arm_trap(Trap { max_count: 12, ..trap });
+        }
         self.disturb_methods();
         duration_ms
     }

@@ -36,6 +36,8 @@ pub(crate) enum Damage {
     Paused(Server),
     Cut(Server, Server),
     Slow(Server, Server),
+    /// The server counts as faulty.
+    Blame(Server),
 }
 
 #[derive(Default)]
@@ -68,9 +70,13 @@ impl Adversary {
     pub(crate) fn inject(&self, fault: Fault, victim: Server, peer: Option<Server>) -> Vec<Damage> {
         let group = self.group_of(victim).unwrap_or_default();
         let others: Vec<Server> = group.iter().copied().filter(|other| *other != victim).collect();
-        let damages = match fault {
+        let mut victims = vec![victim];
+        let mut damages = match fault {
             Fault::Crash => vec![Damage::Down(victim)],
-            Fault::PowerFailure => group.iter().copied().map(Damage::Down).collect(),
+            Fault::PowerFailure => {
+                victims = group.to_vec();
+                group.iter().copied().map(Damage::Down).collect()
+            }
             Fault::Pause => vec![Damage::Paused(victim)],
             Fault::Isolate => links(&[victim], &others, Damage::Cut),
             Fault::Deafen => others.iter().map(|other| Damage::Cut(*other, victim)).collect(),
@@ -92,20 +98,37 @@ impl Adversary {
                 side.push(victim);
                 let rest: Vec<Server> =
                     others.into_iter().filter(|other| !side.contains(other)).collect();
-                links(&side, &rest, Damage::Cut)
+                victims = side;
+                links(&victims, &rest, Damage::Cut)
             }
-            Fault::Blackout => links(group, group, Damage::Cut),
+            Fault::Blackout => {
+                victims = group.to_vec();
+                links(group, group, Damage::Cut)
+            }
             Fault::Slow => links(&[victim], &others, Damage::Slow),
         };
+        if !self.allows(fault, &victims) {
+            return match fault {
+                Fault::PowerFailure => self.inject(Fault::Crash, victim, peer),
+                Fault::Partition | Fault::Blackout => self.inject(Fault::Isolate, victim, peer),
+                _ => Vec::new(),
+            };
+        }
+        damages.extend(victims.into_iter().map(Damage::Blame));
         for damage in &damages {
             self.apply_damage(*damage);
         }
         damages
     }
 
+    pub(crate) fn is_faulty(&self, server: Server) -> bool {
+        self.faults.active.borrow().contains_key(&Damage::Blame(server))
+    }
+
     fn apply_damage(&self, damage: Damage) {
         *self.faults.active.borrow_mut().get_or_default(damage) += 1;
         match damage {
+            Damage::Blame(_) => {}
             Damage::Down(server) => self.sim.crash(server.into()),
             Damage::Paused(server) => self.sim.pause(server),
             Damage::Cut(from, to) => self.sim.cut(from, to),
@@ -132,6 +155,7 @@ impl Adversary {
 
     fn undo(&self, damage: Damage) {
         match damage {
+            Damage::Blame(_) => {}
             Damage::Down(server) => self.restart(server),
             Damage::Paused(server) => self.sim.resume(server),
             Damage::Cut(from, to) => self.sim.heal(from, to),

@@ -6,8 +6,8 @@
 //! two steps of a protocol, which random times rarely hit.
 //!
 //! `events` waits for events. `faults` acts on servers and links, and `messages` on single
-//! messages. `attack` combines them. `checks` has the expectations that hold for every protocol,
-//! and `dice` the random choices.
+//! messages. `attack` combines them, within the limits of a `model`. `checks` has the expectations
+//! that hold for every protocol, and `dice` the random choices.
 //!
 //! Invariants: every choice follows from the seed and the run so far, so a failure replays. Every
 //! fault goes through the simulation's plan, so a failure shrinks. After an attack, no fault and no
@@ -21,10 +21,12 @@ mod dice;
 mod events;
 mod faults;
 mod messages;
+mod model;
 
 pub use attack::MAX_LATE_MS;
 pub use checks::Task;
 pub use dice::Dice;
+pub use model::FaultModel;
 
 use checks::Checks;
 use events::Events;
@@ -32,7 +34,7 @@ use faults::Faults;
 use labrpc::schema::{Action, Server};
 use labrpc_sim::Sim;
 use messages::Messages;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
@@ -66,6 +68,7 @@ pub struct State {
     faults: Faults,
     messages: Messages,
     checks: Checks,
+    model: RefCell<FaultModel>,
     /// The number of attacks that have ended. A task of an attack does nothing once this has
     /// changed.
     attacks: Cell<u32>,
@@ -90,6 +93,7 @@ impl Adversary {
             faults: Faults::default(),
             messages: Messages::default(),
             checks: Checks::default(),
+            model: RefCell::default(),
             attacks: Cell::new(0),
         }));
         let watcher = adversary.clone();

@@ -1,7 +1,8 @@
 //! Both ends of a call. They record each message, and pass the caller's span to the server.
 
+use crate::deadline::Timeout;
 use crate::events;
-use labrpc::schema::{Event, Node, Server, Stamp};
+use labrpc::schema::{Event, Kind, Node, Server, Stamp};
 use labrpc::{Handler, LocalBoxFuture, Packet, Recorder, Wire, decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,22 +10,35 @@ use std::fmt::{self, Debug, Write};
 use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::rc::Rc;
-use std::time::Duration;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tarpc::server::Serve;
 use tarpc::{RequestName, ServerError};
 use tracing::Instrument;
 
-/// A call fails after this time. For a shorter limit, use `tokio::time::timeout`.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The trace has at most this many characters of a message's arguments or result.
 pub const MAX_MESSAGE_CHARS: usize = 200;
+
+/// Returns the kind of a lost message. The flag is true for replies.
+pub(crate) type Describe = fn(&[u8], bool) -> Option<Kind>;
 
 /// Carries a node's calls. The simulation and TCP implement this trait.
 pub trait Network {
     /// Returns a connection for one call of `method`.
     fn wire(&self, to: Server, service: &'static str, method: &str) -> Rc<dyn Wire>;
+
+    /// Works like [`wire`](Self::wire), for a server or a client.
+    ///
+    /// # Panics
+    /// By default, panics unless `to` is a server.
+    fn wire_to(&self, to: Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
+        self.wire(to.server().expect("this network can call only servers"), service, method)
+    }
+
+    /// Returns a connection for a library that records its own messages, such as Raft.
+    fn raw_wire(&self, to: Server, service: &'static str, _describe: Describe) -> Rc<dyn Wire> {
+        self.wire(to, service, service)
+    }
 
     /// Passes the requests for `service` to `handler`.
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>);
@@ -35,12 +49,12 @@ pub trait Network {
 pub struct Stub<Request, Response> {
     recorder: Recorder,
     network: Rc<dyn Network>,
-    to: Server,
+    to: Node,
     types: PhantomData<fn(Request) -> Response>,
 }
 
 impl<Request, Response> Stub<Request, Response> {
-    pub(crate) fn new(recorder: Recorder, network: Rc<dyn Network>, to: Server) -> Self {
+    pub(crate) fn new(recorder: Recorder, network: Rc<dyn Network>, to: Node) -> Self {
         Stub { recorder, network, to, types: PhantomData }
     }
 }
@@ -59,9 +73,10 @@ where
     type Req = Request;
     type Resp = Response;
 
-    async fn call(&self, _: Context, request: Request) -> Result<Response, RpcError> {
+    async fn call(&self, context: Context, request: Request) -> Result<Response, RpcError> {
         let recorder = &self.recorder;
-        let to = Node::from(self.to);
+        let to = self.to;
+        let timeout = Timeout::of(&context);
         let method = method_name(&request);
         let event = Event::RpcSend {
             to,
@@ -79,10 +94,10 @@ where
         };
         let result = async {
             // The request comes first, because the simulation takes the first byte for the method.
-            let body = encode(&(&request, events::current_span()));
-            let wire = self.network.wire(self.to, std::any::type_name::<Request>(), &method);
+            let body = encode(&(&request, events::current_span(), timeout));
+            let wire = self.network.wire_to(to, std::any::type_name::<Request>(), &method);
             let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
-            let reply = tokio::time::timeout(CALL_TIMEOUT, call)
+            let reply = tokio::time::timeout(timeout.duration(), call)
                 .await
                 .or(Err(RpcError::DeadlineExceeded))??;
             let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
@@ -137,7 +152,7 @@ where
         let service = self.service.clone();
         let recorder = self.recorder.clone();
         Box::pin(async move {
-            let (request, span): (S::Req, Option<Stamp>) =
+            let (request, span, timeout): (S::Req, Option<Stamp>, Timeout) =
                 decode(&packet.body).map_err(invalid_data_error)?;
             let from = packet.from;
             let method = method_name(&request);
@@ -149,7 +164,7 @@ where
             };
             recorder.record(event, None, packet.stamp);
             let response = service
-                .serve(labrpc::context(), request)
+                .serve(timeout.context(), request)
                 .instrument(events::continue_span(span))
                 .await?;
             let event =

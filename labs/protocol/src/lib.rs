@@ -8,16 +8,18 @@
 //! key/value service.
 
 mod calls;
+mod deadline;
 mod events;
 mod node;
 mod program;
+mod record;
 mod tcp;
 
-pub use calls::{CALL_TIMEOUT, MAX_MESSAGE_CHARS, Network, Stub};
+pub use calls::{MAX_MESSAGE_CHARS, Network, Stub};
+pub use deadline::{CALL_TIMEOUT, context};
 pub use events::{header, install_subscriber, record_with};
-pub use labrpc::context;
 pub use labrpc::schema::{Node as NodeId, Server};
-pub use node::Node;
+pub use node::{Environment, Node};
 pub use program::main;
 pub use tracecheck_rules::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
 

@@ -1,11 +1,13 @@
 //! What a protocol's code can use: the other nodes, a disk and random numbers.
 
 use crate::calls::{Network, Service, Stub};
+use crate::record;
 use labrpc::schema::{self, Event, Server};
 use labrpc::{Disk, Host};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
+use std::cell::Cell;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -18,6 +20,19 @@ pub struct Node {
     disk: Rc<dyn Disk>,
     network: Rc<dyn Network>,
     servers: u8,
+    /// Whether a library has taken the disk.
+    is_disk_taken: Rc<Cell<bool>>,
+}
+
+/// What a library such as Raft needs to run on a node.
+#[non_exhaustive]
+pub struct Environment {
+    /// The clock, tasks, random numbers and the recorder.
+    pub host: Rc<dyn Host>,
+    /// The disk, which the library has to itself.
+    pub disk: Rc<dyn Disk>,
+    /// The network.
+    pub network: Rc<dyn Network>,
 }
 
 impl Node {
@@ -29,7 +44,7 @@ impl Node {
         servers: u8,
     ) -> Node {
         host.recorder().record(Event::NodeStart {}, None, None);
-        Node { host, disk, network, servers }
+        Node { host, disk, network, servers, is_disk_taken: Rc::default() }
     }
 
     /// Returns this node's ID, such as s1 or c2.
@@ -47,7 +62,7 @@ impl Node {
         self.host.draw(range)
     }
 
-    /// Answers the requests for a service: `node.serve(MyServer::new().serve())`. A server can have
+    /// Answers the requests for a service: `node.serve(MyServer::new().serve())`. A node can have
     /// several services.
     pub fn serve<S>(&self, service: S)
     where
@@ -60,6 +75,12 @@ impl Node {
     /// Returns a stub for the client type that tarpc generates:
     /// `MyServiceClient::from(node.connect(server))`.
     pub fn connect<Request, Response>(&self, to: Server) -> Stub<Request, Response> {
+        self.connect_to(to.into())
+    }
+
+    /// Works like [`connect`](Self::connect), for any node. With it, a server can call a client
+    /// that [serves](Self::serve) something.
+    pub fn connect_to<Request, Response>(&self, to: schema::Node) -> Stub<Request, Response> {
         Stub::new(self.host.recorder().clone(), self.network.clone(), to)
     }
 
@@ -69,7 +90,7 @@ impl Node {
     /// # Panics
     /// Panics if the disk fails, because the node could no longer keep its promises.
     pub async fn store(&self, record: &impl Serialize) {
-        self.disk.write(&labrpc::encode(record));
+        self.disk().write(&record::encode(record));
         self.disk.sync().await.unwrap_or_else(|error| panic!("cannot write to the disk: {error}"));
     }
 
@@ -77,17 +98,49 @@ impl Node {
     ///
     /// # Panics
     /// Panics if the disk cannot be read, or has records of another type.
+    #[track_caller]
     pub fn load<T: DeserializeOwned>(&self) -> Vec<T> {
-        let records =
-            self.disk.read().unwrap_or_else(|error| panic!("cannot read the disk: {error}"));
-        let decode = |bytes| {
-            labrpc::decode(bytes).unwrap_or_else(|error| panic!("cannot read the disk: {error}"))
+        let records = match self.disk().read() {
+            Ok(records) => records,
+            Err(error) => panic!("cannot read the disk: {error}"),
         };
-        records.iter().map(|(_, bytes)| decode(bytes)).collect()
+        let mut loaded = Vec::new();
+        for (number, bytes) in records {
+            let Some(record) = record::decode(&bytes) else {
+                panic!(
+                    "cannot load record {number}: it is not of type `{}`. Store and load one type, \
+                     such as an enum",
+                    type_name::<T>()
+                );
+            };
+            loaded.push(record);
+        }
+        loaded
     }
 
     /// Returns the disk itself, to sync several writes together or to delete old records.
+    ///
+    /// # Panics
+    /// Panics if a library has [taken](Self::take_environment) it.
+    #[track_caller]
     pub fn disk(&self) -> &dyn Disk {
+        assert!(
+            !self.is_disk_taken.get(),
+            "cannot use the disk: Raft has taken it. Start one Raft on each server, and keep the \
+             state in its state machine"
+        );
         &*self.disk
+    }
+
+    /// Hands the disk over to a library that deletes old records, such as Raft.
+    ///
+    /// # Panics
+    /// Panics if it has been taken already.
+    #[track_caller]
+    pub fn take_environment(&self) -> Environment {
+        self.disk();
+        self.is_disk_taken.set(true);
+        let Node { host, disk, network, .. } = self.clone();
+        Environment { host, disk, network }
     }
 }

@@ -1,15 +1,17 @@
 //! Carries a node's calls over TCP.
 
-use crate::calls::Network;
+use crate::calls::{Describe, Network};
+use crate::deadline::CALL_TIMEOUT;
 use labrpc::schema::{Node, Server};
 use labrpc::tcp::{Connection, Listener, Options};
 use labrpc::{Handler, LocalBoxFuture, Packet, ServiceHandler, Wire};
 use serde::{Deserialize, Serialize};
-use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::rc::Rc;
+use std::time::Duration;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tarpc::{RequestName, ServerError};
@@ -18,11 +20,17 @@ use tarpc::{RequestName, ServerError};
 #[error("cannot listen on {0}: {1}. Choose another address")]
 pub(crate) struct ListenError(String, io::Error);
 
-/// A request for any service, so that a server needs only one port.
+/// How often a client that serves something tells the servers its address, which they forget when
+/// they restart.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A request for any service, so that a node needs only one port.
 #[derive(Debug, Serialize, Deserialize)]
 struct Envelope {
     service: String,
     packet: Packet<Vec<u8>>,
+    /// Where the sender accepts calls, if it is a client.
+    address: Option<SocketAddr>,
 }
 
 impl RequestName for Envelope {
@@ -33,50 +41,96 @@ impl RequestName for Envelope {
 
 type Link = Rc<Connection<Envelope, Packet<Vec<u8>>>>;
 
+fn connect(address: impl ToString) -> Link {
+    // Each call has a deadline of its own.
+    let call_timeout = Duration::from_secs(24 * 60 * 60);
+    Rc::new(Connection::new(address, Options { call_timeout, ..Options::default() }))
+}
+
 pub(crate) struct TcpNetwork {
-    connections: Vec<Link>,
-    services: Services,
-    _server: Option<Box<dyn Any>>,
+    id: Node,
+    /// Where this node accepts calls, if it is a client.
+    address: Option<SocketAddr>,
+    peers: Peers,
+    _server: labrpc::tcp::Server,
 }
 
 impl TcpNetwork {
     /// Joins the network of the servers with these addresses.
     pub(crate) async fn start(id: Node, addresses: &[String]) -> Result<TcpNetwork, ListenError> {
-        let connect = |address| Rc::new(Connection::new(address, Options::default()));
-        let services = Services::default();
-        let mut server: Option<Box<dyn Any>> = None;
-        if let Some(Server(number)) = id.server() {
-            let address = &addresses[usize::from(number) - 1];
-            let listener = Listener::bind(address)
-                .await
-                .map_err(|error| ListenError(address.clone(), error))?;
-            let handler = ServiceHandler::new(id, Rc::new(|| None), services.clone());
-            server = Some(Box::new(labrpc::tcp::serve(listener, handler)));
+        let peers = Peers::default();
+        for (number, address) in (1..=u8::MAX).zip(addresses) {
+            peers.0.borrow_mut().links.insert(Server(number).into(), (None, connect(address)));
         }
-        Ok(TcpNetwork {
-            connections: addresses.iter().map(connect).collect(),
-            services,
-            _server: server,
-        })
+        let address = match id.server() {
+            Some(Server(number)) => addresses[usize::from(number) - 1].clone(),
+            None => SocketAddr::new(local_ip(addresses), 0).to_string(),
+        };
+        let listener =
+            Listener::bind(&address).await.map_err(|error| ListenError(address, error))?;
+        let address = id.server().is_none().then(|| listener.local_addr());
+        let handler = ServiceHandler::new(id, Rc::new(|| None), peers.clone());
+        Ok(TcpNetwork { id, address, peers, _server: labrpc::tcp::serve(listener, handler) })
+    }
+
+    fn open(&self, to: Node, service: &'static str, timeout: Duration) -> Rc<dyn Wire> {
+        let link = self.peers.0.borrow().links.get(&to).map(|(_, link)| link.clone());
+        Rc::new(TcpWire { to, link, service, address: self.address, timeout })
+    }
+
+    /// Keeps telling a server this client's address, with a request that it refuses.
+    fn announce_to(&self, server: Server) {
+        let wire = self.open(server.into(), "", CALL_TIMEOUT);
+        let packet = Packet { from: self.id, stamp: None, body: Vec::new() };
+        tokio::spawn(async move {
+            loop {
+                let _ = wire.call(packet.clone()).await;
+                tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+            }
+        });
     }
 }
 
+/// Returns the address from which this machine reaches the servers. Connecting a UDP socket sends
+/// nothing.
+fn local_ip(addresses: &[String]) -> IpAddr {
+    let route = |server: SocketAddr| {
+        let socket = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
+        socket.connect(server).and_then(|()| socket.local_addr()).ok()
+    };
+    let mut servers = addresses.iter().flat_map(|address| address.to_socket_addrs()).flatten();
+    servers.find_map(route).map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip())
+}
+
 impl Network for TcpNetwork {
-    fn wire(&self, to: Server, service: &'static str, _: &str) -> Rc<dyn Wire> {
-        Rc::new(TcpWire {
-            link: self.connections.get(usize::from(to.0).wrapping_sub(1)).cloned(),
-            service,
-        })
+    fn wire(&self, to: Server, service: &'static str, method: &str) -> Rc<dyn Wire> {
+        self.wire_to(to.into(), service, method)
+    }
+
+    fn wire_to(&self, to: Node, service: &'static str, _: &str) -> Rc<dyn Wire> {
+        self.open(to, service, Duration::MAX)
+    }
+
+    fn raw_wire(&self, to: Server, service: &'static str, _: Describe) -> Rc<dyn Wire> {
+        self.open(to.into(), service, CALL_TIMEOUT)
     }
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
-        self.services.0.borrow_mut().insert(service, handler);
+        if self.address.is_some() && self.peers.0.borrow().services.is_empty() {
+            for server in self.peers.0.borrow().links.keys().filter_map(|node| node.server()) {
+                self.announce_to(server);
+            }
+        }
+        self.peers.0.borrow_mut().services.insert(service, handler);
     }
 }
 
 struct TcpWire {
+    to: Node,
     link: Option<Link>,
     service: &'static str,
+    address: Option<SocketAddr>,
+    timeout: Duration,
 }
 
 impl Wire for TcpWire {
@@ -84,33 +138,45 @@ impl Wire for TcpWire {
         &self,
         packet: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
+        let TcpWire { to, address, timeout, .. } = *self;
         let link = self.link.clone();
-        let service = self.service.to_owned();
+        let from = packet.from;
+        let body = Envelope { service: self.service.to_owned(), packet, address };
         Box::pin(async move {
-            let link = link.ok_or_else(|| not_found("the server has no address".to_owned()))?;
-            Ok(link
-                .call(Packet { from: packet.from, stamp: None, body: Envelope { service, packet } })
-                .await?
-                .body)
+            let link = link.ok_or_else(|| not_found(format!("the address of {to} is unknown")))?;
+            let call = link.call(Packet { from, stamp: None, body });
+            let response = tokio::time::timeout(timeout, call).await;
+            Ok(response.or(Err(RpcError::DeadlineExceeded))??.body)
         })
     }
 }
 
 #[derive(Clone, Default)]
-struct Services(Rc<RefCell<BTreeMap<&'static str, Rc<dyn Handler>>>>);
+struct Peers(Rc<RefCell<Directory>>);
 
-impl tarpc::server::Serve for Services {
+#[derive(Default)]
+struct Directory {
+    services: BTreeMap<&'static str, Rc<dyn Handler>>,
+    /// The connection to each node, and for a client the address that it has announced.
+    links: BTreeMap<Node, (Option<SocketAddr>, Link)>,
+}
+
+impl tarpc::server::Serve for Peers {
     type Req = Envelope;
     type Resp = Packet<Vec<u8>>;
 
-    async fn serve(
-        self,
-        _: Context,
-        Envelope { service, packet }: Envelope,
-    ) -> Result<Self::Resp, ServerError> {
-        let handler = self.0.borrow().get(&*service).cloned();
+    async fn serve(self, _: Context, envelope: Envelope) -> Result<Self::Resp, ServerError> {
+        let Envelope { service, packet, address } = envelope;
+        let handler = {
+            let Directory { services, links } = &mut *self.0.borrow_mut();
+            let known = links.get(&packet.from).and_then(|(known, _)| *known);
+            if let Some(address) = address.filter(|address| known != Some(*address)) {
+                links.insert(packet.from, (Some(address), connect(address)));
+            }
+            services.get(&*service).cloned()
+        };
         handler
-            .ok_or_else(|| not_found(format!("the server does not serve {service}")))?
+            .ok_or_else(|| not_found(format!("the node does not serve {service}")))?
             .handle(packet)
             .await
     }

@@ -90,6 +90,8 @@ pub(crate) struct Context {
     pub(crate) all_servers: Vec<Server>,
     /// The servers simulated by the test.
     scripted: ServerSet,
+    /// The servers of a project that run Raft. They count as scripted while it is not running.
+    embedded: ServerSet,
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,
     links: Links,
@@ -123,6 +125,7 @@ impl Context {
             inactive_clusters: SortedMap::default(),
             all_servers: header.servers.clone(),
             scripted: ServerSet::from_slice(&header.scripted),
+            embedded: ServerSet::default(),
             servers: PerServer::default(),
             replicas: PerServer::default(),
             links: Links::default(),
@@ -156,16 +159,33 @@ impl Context {
         self.shards.observe(record);
         if let Event::GroupFormed { group, servers } = &record.event {
             self.inactive_clusters.get_or_insert_with(*group, || InactiveCluster::new(servers));
+            if let Some(server) = record.server().filter(|server| !self.is_judged(*server)) {
+                self.embedded.insert(server);
+            }
         }
         self.select(self.shards.group_of(record));
 
         if let Some(server) = record.server() {
+            if self.embedded.contains(server) {
+                self.observe_embedded(server, record);
+            }
             let begins_step = self.update_server(server, record);
             self.update_replica(server, record, begins_step);
         } else if let Event::Crash { server_id } = record.event {
             *self.crashes.get_mut(server_id) += 1;
         }
         true
+    }
+
+    /// For Raft's rules, the incarnation of a project's server begins when it starts Raft.
+    fn observe_embedded(&mut self, server: Server, record: &Record) {
+        if std::mem::take(&mut self.now.opens) {
+            self.scripted.insert(server);
+        }
+        if matches!(record.event, Event::ServerStart { .. }) && !self.is_judged(server) {
+            self.scripted.remove(server);
+            self.now.opens = true;
+        }
     }
 
     fn note_missing_records(&mut self, at: Stamp) {
@@ -339,9 +359,12 @@ impl Context {
         record.server().filter(|server| self.is_judged(*server))
     }
 
-    /// Whether the test simulates any server. Such a server's actions may go unrecorded.
+    /// Whether the test simulates any server of the current group. Such a server's actions may go
+    /// unrecorded.
     pub(crate) fn has_scripted_server(&self) -> bool {
         self.scripted != ServerSet::default()
+            && (self.group.is_none()
+                || self.all_servers.iter().any(|other| !self.is_judged(*other)))
     }
 
     pub(crate) fn server(&self, server: Server) -> Option<&ServerView> {

@@ -27,6 +27,10 @@ impl ServerSet {
         self.0[usize::from(number >> 6)] |= 1 << (number & 63);
     }
 
+    pub(crate) fn remove(&mut self, Server(number): Server) {
+        self.0[usize::from(number >> 6)] &= !(1 << (number & 63));
+    }
+
     pub(crate) fn contains(&self, Server(number): Server) -> bool {
         self.0[usize::from(number >> 6)] >> (number & 63) & 1 == 1
     }

@@ -306,7 +306,8 @@ events! {
     /// truncated.
     Ntrace RunEnd { records: u64, completed: bool }
 
-    /// These servers form a Raft cluster of their own. Recorded by the test before they start.
+    /// These servers form a Raft cluster of their own. Recorded by the test before they start, or
+    /// in a project by each of them before it starts Raft.
     Strace GroupFormed { group: GroupId, servers: Vec<Server> }
     /// The configuration server stored a layout at the request of `by`.
     Ctrace LayoutStored { by: Node, layout: Box<Layout> }

@@ -2,14 +2,15 @@
 
 use crate::linearizability::{History, Model};
 use crate::recorder::current_recorder;
-use adversary::{Adversary, Target};
-use labrpc::schema::{self, Event, Server};
+use adversary::{Adversary, FaultModel, Target};
+use labrpc::schema::{self, Event, Fields, Server};
 use labrpc::{Handler, Wire};
-use labrpc_sim::Sim;
+use labrpc_sim::{Describe, Sim};
 use protocol::Violation;
 use protocol::{Network, Node};
-use scenario::ScenarioResult;
+use scenario::{ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,6 +23,19 @@ const WARM_UP_MS: u64 = 500;
 
 /// The checks of all histories in a run.
 pub(crate) type Histories = Rc<RefCell<Vec<Box<dyn Fn() -> Result<usize, Violation>>>>>;
+
+/// The servers and links that a test asks for, and how they can fail.
+pub(crate) struct Layout {
+    pub(crate) servers: u8,
+    pub(crate) model: FaultModel,
+    pub(crate) is_fifo: bool,
+}
+
+impl Default for Layout {
+    fn default() -> Layout {
+        Layout { servers: 3, model: FaultModel::default(), is_fifo: false }
+    }
+}
 
 /// The servers and clients of one run. Clones refer to the same cluster.
 #[derive(Clone)]
@@ -39,6 +53,9 @@ struct Launcher {
     sim: Sim,
     servers: u8,
     start: fn(Node),
+    is_crash_stop: bool,
+    /// The servers that never return.
+    gone: Rc<RefCell<BTreeSet<Server>>>,
 }
 
 impl Launcher {
@@ -49,9 +66,24 @@ impl Launcher {
     }
 
     fn start(&self, server: Server) {
-        if !self.sim.is_up(server.into()) {
-            let node = self.node(server.into());
-            self.sim.on_sync(server.into(), || (self.start)(node));
+        let node = self.node(server.into());
+        self.sim.on_sync(server.into(), || (self.start)(node));
+    }
+
+    fn restart(&self, server: Server) {
+        if self.is_crash_stop {
+            self.retire(server);
+        } else if !self.sim.is_up(server.into()) && !self.gone.borrow().contains(&server) {
+            self.start(server);
+        }
+    }
+
+    /// Keeps a server down, unless shrinking has left out its crash.
+    fn retire(&self, server: Server) {
+        if !self.sim.is_up(server.into()) && self.gone.borrow_mut().insert(server) {
+            let fields = Fields::from_iter([("server".to_owned(), server.to_string().into())]);
+            let event = Event::Logged { name: "raftlab::gone".to_owned(), fields, span: None };
+            self.sim.controller().record(event, None, None);
         }
     }
 }
@@ -63,7 +95,15 @@ struct SimNetwork {
 
 impl Network for SimNetwork {
     fn wire(&self, to: Server, service: &'static str, method: &str) -> Rc<dyn Wire> {
-        self.sim.wire_for_method(self.id, to.into(), service, method)
+        self.wire_to(to.into(), service, method)
+    }
+
+    fn wire_to(&self, to: schema::Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
+        self.sim.wire_for_method(self.id, to, service, method)
+    }
+
+    fn raw_wire(&self, to: Server, service: &'static str, describe: Describe) -> Rc<dyn Wire> {
+        self.sim.wire(self.id, to.into(), service, describe)
     }
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
@@ -72,20 +112,33 @@ impl Network for SimNetwork {
 }
 
 impl Cluster {
-    pub(crate) fn start(sim: Sim, servers: u8, start: fn(Node), histories: Histories) -> Cluster {
-        let launcher = Launcher { sim: sim.clone(), servers, start };
+    pub(crate) fn start(
+        sim: Sim,
+        layout: &Layout,
+        start: fn(Node),
+        histories: Histories,
+    ) -> Cluster {
+        let servers = layout.servers;
+        let is_crash_stop = layout.model.max_crashed.is_some();
+        let launcher =
+            Launcher { sim: sim.clone(), servers, start, is_crash_stop, gone: Rc::default() };
         let restarter = launcher.clone();
         let target = Target {
             groups: vec![(1..=servers).map(Server).collect()],
             milestones: Vec::new(),
             election: None,
-            restart: Some(Box::new(move |server| restarter.start(server))),
+            restart: Some(Box::new(move |server| restarter.restart(server))),
             repeats: true,
         };
         let adversary = Adversary::new(&sim, target);
+        adversary.limit(layout.model.clone());
+        adversary.monitor(check_groups());
+        if layout.is_fifo {
+            sim.keep_order();
+        }
         let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), histories };
         for server in cluster.servers() {
-            cluster.restart(server);
+            cluster.launcher.start(server);
         }
         cluster
     }
@@ -95,9 +148,15 @@ impl Cluster {
         (1..=self.launcher.servers).map(Server).collect()
     }
 
-    /// Starts a server again, with its disk. Does nothing if it is running.
+    /// Starts a server again, with its disk. Does nothing if it is running or gone for good.
     pub fn restart(&self, server: Server) {
-        self.launcher.start(server);
+        self.launcher.restart(server);
+    }
+
+    /// Crashes a server for good. Rules expect nothing more of it.
+    pub fn kill(&self, server: Server) {
+        self.sim.crash(server.into());
+        self.launcher.retire(server);
     }
 
     /// Starts a new client. It must return within a minute of virtual time after the faults have
@@ -135,10 +194,10 @@ impl Cluster {
     /// Ends all faults, and waits for the clients and then for the servers.
     pub(crate) async fn settle(&self) -> ScenarioResult {
         self.adversary.heal();
-        self.sim.heal_all(&self.servers());
+        let clients = (1..=self.clients.get()).map(schema::Node::Client);
+        let nodes: Vec<_> = self.servers().into_iter().map(Into::into).chain(clients).collect();
+        self.sim.end_faults(&nodes);
         for server in self.servers() {
-            self.sim.resume(server);
-            self.sim.crash_at_point(server.into(), 0);
             self.restart(server);
         }
         self.sim.controller().record(Event::FaultsEnd {}, None, None);
@@ -146,4 +205,26 @@ impl Cluster {
         self.adversary.wait_ms(SETTLE_MS).await;
         Ok(())
     }
+}
+
+/// Raft's rules would blame the student's Raft if servers disagreed about their group.
+fn check_groups() -> Box<dyn FnMut(&schema::Record) -> ScenarioResult> {
+    let mut groups = BTreeMap::new();
+    Box::new(move |record| {
+        let Event::GroupFormed { servers, .. } = &record.event else { return Ok(()) };
+        for server in servers {
+            let (other, group) = groups.entry(*server).or_insert((record.at.node, servers.clone()));
+            if group != servers {
+                let [ours, theirs] = [servers, group].map(|servers| {
+                    servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
+                });
+                let node = record.at.node;
+                let message =
+                    format!("{node} started Raft with {ours}, but {other} did so with {theirs}.");
+                let expected = "All servers of a group should name the same servers.";
+                return Err(unmet("the course's design", message, expected, Vec::new()));
+            }
+        }
+        Ok(())
+    })
 }

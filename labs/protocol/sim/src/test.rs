@@ -1,12 +1,12 @@
 //! Runs tests in the labs' harness.
 
-use crate::cluster::{Cluster, Histories};
+use crate::cluster::{Cluster, Histories, Layout};
 use crate::recorder::current_recorder;
 use crate::verdicts::{self, LINEARIZABILITY};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
 use labrpc_sim::{Link, Options, Sim};
-use protocol::{Node, Rule};
+use protocol::{Node, Rule, Server};
 use scenario::{Run, Scenario, Setting};
 use std::cell::RefCell;
 use std::process::ExitCode;
@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 pub struct Test {
     name: &'static str,
     description: &'static str,
-    servers: u8,
+    layout: Layout,
     points: u32,
     optional: &'static [&'static str],
     story: Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ()> + Send + Sync>,
@@ -31,7 +31,7 @@ impl Test {
         F: Future<Output = ()> + 'static,
     {
         let body = Box::new(move |cluster| Box::pin(body(cluster)) as _);
-        Test { name, description, servers: 3, points: 0, optional: &[], story: body }
+        Test { name, description, layout: Layout::default(), points: 0, optional: &[], story: body }
     }
 
     /// Returns its name.
@@ -41,8 +41,39 @@ impl Test {
 
     /// Sets the number of servers.
     #[must_use]
-    pub fn servers(self, servers: u8) -> Test {
-        Test { servers, ..self }
+    pub fn servers(mut self, servers: u8) -> Test {
+        self.layout.servers = servers;
+        self
+    }
+
+    /// Makes every crash final, and lets the adversary crash at most `max_crashed` servers. By
+    /// default, all servers come back.
+    #[must_use]
+    pub fn crash_stop(mut self, max_crashed: usize) -> Test {
+        self.layout.model.max_crashed = Some(max_crashed);
+        self
+    }
+
+    /// Limits the adversary to so many servers at a time that are down, paused, slow or cut off.
+    /// Single messages can still be lost, late or repeated anywhere.
+    #[must_use]
+    pub fn max_faulty(mut self, max_faulty: usize) -> Test {
+        self.layout.model.max_faulty = Some(max_faulty);
+        self
+    }
+
+    /// Keeps the adversary from crashing, pausing or isolating these servers, such as a view server.
+    #[must_use]
+    pub fn sparing(mut self, servers: &[Server]) -> Test {
+        self.layout.model.spared = servers.to_vec();
+        self
+    }
+
+    /// Makes every link deliver its messages in order and at most once. It can still lose them.
+    #[must_use]
+    pub fn fifo(mut self) -> Test {
+        self.layout.is_fifo = true;
+        self
     }
 
     /// Sets the points that the grader awards if all seeds pass.
@@ -111,16 +142,20 @@ fn run(seed: u64) -> Run {
     let suite = SUITE.get().expect("`main` has set the suite");
     let test = suite.tests.iter().find(|test| Some(test.name) == scenario::running());
     let test = test.expect("the harness runs one of the suite's tests");
-    let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.servers);
+    let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.layout.servers);
     let histories = Histories::default();
     let world = Rc::new(RefCell::new(None::<Sim>));
     let shared_histories = histories.clone();
     let shared_world = world.clone();
     let body = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
-        let cluster = Cluster::start(sim, test.servers, suite.start, shared_histories);
-        (test.story)(cluster.clone()).await;
-        cluster.settle().await
+        let cluster = Cluster::start(sim, &test.layout, suite.start, shared_histories);
+        let adversary = cluster.adversary.clone();
+        let story = async move {
+            (test.story)(cluster.clone()).await;
+            cluster.settle().await
+        };
+        adversary.supervise(Box::pin(story)).await
     };
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };

@@ -5,6 +5,7 @@
 mod faults;
 mod libraries;
 mod models;
+mod node;
 mod rules;
 
 use libtest_mimic::{Arguments, Trial};
@@ -51,7 +52,7 @@ fn ms(count: u64) -> Duration {
 }
 
 fn main() -> ExitCode {
-    let modules = [faults::cases, libraries::cases, models::cases, rules::cases];
+    let modules = [faults::cases, libraries::cases, models::cases, node::cases, rules::cases];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
     if let Ok(name) = std::env::var(CASE_VARIABLE) {
         let case = cases.find(|case| case.test.name() == name).expect("the case exists");

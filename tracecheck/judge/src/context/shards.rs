@@ -114,7 +114,7 @@ impl Shards {
         self.transitions.clear();
         match &record.event {
             Event::GroupFormed { group, servers } => {
-                self.groups.get_or_default(*group).servers.extend(servers);
+                self.groups.get_or_default(*group).servers.clone_from(servers);
                 for server in servers {
                     *self.group_of.get_mut(*server) = Some(*group);
                 }

@@ -1,0 +1,111 @@
+//! Deadlines of calls, and the types of stored records.
+
+use crate::{Case, ms};
+use protocol::{CALL_TIMEOUT, Node, Server, context};
+use protocol_sim::{Cluster, Test};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tarpc::context::Context;
+use tokio::time::sleep;
+
+#[tarpc::service]
+trait Relay {
+    /// Waits, and returns the time that the last of so many further servers has left.
+    async fn relay(delay: Duration, hops: u8) -> Option<Duration>;
+}
+
+#[derive(Clone)]
+struct Station(Node);
+
+impl Relay for Station {
+    async fn relay(self, context: Context, delay: Duration, hops: u8) -> Option<Duration> {
+        sleep(delay).await;
+        if hops == 0 {
+            return Some(context.deadline.saturating_duration_since(Instant::now()));
+        }
+        let next = RelayClient::from(self.0.connect(Server(2)));
+        next.relay(context, Duration::ZERO, hops - 1).await.ok()?
+    }
+}
+
+async fn deadlines(cluster: Cluster) {
+    cluster.client(async |node| {
+        let client = RelayClient::from(node.connect(Server(1)));
+        let reused = [context(), labrpc::context()];
+        let mut long = context();
+        long.deadline += ms(3_000);
+        let left = client.relay(long, ms(6_000), 1).await.expect("the deadline is later");
+        assert_eq!(left, Some(ms(2_000)));
+        assert!(client.relay(long, ms(2_000), 0).await.is_err());
+        assert!(client.relay(context(), CALL_TIMEOUT, 0).await.is_err());
+        for context in reused {
+            let left = client.relay(context, ms(1_000), 1).await.expect("it has no deadline");
+            assert_eq!(left, Some(CALL_TIMEOUT));
+        }
+    });
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Record<Text> {
+    Empty,
+    Vote { term: u64, server: Option<Server> },
+    Names(BTreeMap<(u8, i64), Text>, Vec<u8>),
+}
+
+#[derive(Deserialize)]
+enum Other {
+    #[allow(dead_code, reason = "it is never loaded")]
+    Start,
+}
+
+fn loads<T: DeserializeOwned>(node: &Node) -> bool {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| node.load::<T>())).is_ok()
+}
+
+async fn records(cluster: Cluster) {
+    fn all<Text>(text: Text) -> [Record<Text>; 3] {
+        let vote = Record::Vote { term: 3, server: Some(Server(2)) };
+        [Record::Empty, vote, Record::Names([((1, -1), text)].into(), vec![7])]
+    }
+    cluster.client(async |node| {
+        for record in all("text") {
+            node.store(&record).await;
+        }
+        // Released kits wrote records like this.
+        node.disk().write(&labrpc::encode(&Record::<&str>::Empty));
+        let loaded: Vec<Record<String>> = node.load();
+        assert_eq!((&loaded[..3], &loaded[3]), (&all("text".to_owned())[..], &Record::Empty));
+        assert!(!loads::<Record<Vec<u8>>>(&node));
+    });
+    cluster.client(async |node| {
+        node.store(&(7_u64, 7_i64)).await;
+        assert!(
+            loads::<(usize, i64)>(&node) && !loads::<(i64, u64)>(&node) && !loads::<u64>(&node)
+        );
+    });
+    cluster.client(async |node| {
+        node.store(&Record::<()>::Empty).await;
+        assert!(!loads::<Other>(&node) && !loads::<bool>(&node));
+    });
+}
+
+async fn misread(cluster: Cluster) {
+    cluster.client(async |node| {
+        node.store(&7).await;
+        node.load::<u64>();
+    });
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    let start = |node: Node| node.serve(Station(node.clone()).serve());
+    vec![
+        Case { start, ..Case::new(Test::new("node_01_deadlines", "", deadlines)) },
+        Case::new(Test::new("node_02_records", "", records)),
+        Case {
+            report: &["cannot load record 1: it is not of type `u64`", "tests/node.rs"],
+            ..Case::new(Test::new("node_03_misread", "", misread))
+        },
+    ]
+}

@@ -1,0 +1,59 @@
+//! The deadlines of calls.
+//!
+//! A deadline that the caller has chosen works as in tarpc. Without one, each call gets
+//! [`CALL_TIMEOUT`], however old its context is, because projects reuse contexts for retries. Such a
+//! context is recognised by its trace ID, which repeats the deadline and is otherwise unused.
+
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, Instant};
+use tarpc::context::Context;
+
+/// A call fails after this time, unless its context has a deadline of its own.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the context that tarpc's generated methods require. Set its `deadline` to change the
+/// time limit, also for the calls to which a handler passes it on.
+pub fn context() -> Context {
+    Timeout::Default.context()
+}
+
+/// The time limit of a call. As in tarpc, it travels as a duration, because clocks differ.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Timeout {
+    Default,
+    Millis(u64),
+}
+
+impl Timeout {
+    pub(crate) fn of(context: &Context) -> Timeout {
+        if u128::from(context.trace_context.trace_id) == mark(context.deadline) {
+            return Timeout::Default;
+        }
+        // Rounding hides the real time that has passed where the simulation cannot replace the clock.
+        let left = context.deadline.saturating_duration_since(Instant::now());
+        Timeout::Millis(u64::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX))
+    }
+
+    pub(crate) fn duration(self) -> Duration {
+        match self {
+            Timeout::Default => CALL_TIMEOUT,
+            Timeout::Millis(millis) => Duration::from_millis(millis),
+        }
+    }
+
+    pub(crate) fn context(self) -> Context {
+        let mut context = labrpc::context();
+        context.deadline = Instant::now() + self.duration();
+        let is_default = matches!(self, Timeout::Default);
+        context.trace_context.trace_id = if is_default { mark(context.deadline) } else { 0 }.into();
+        context
+    }
+}
+
+/// Returns a different number for each deadline. It is 1 for that of `labrpc::context`, and never 0.
+fn mark(deadline: Instant) -> u128 {
+    let base = labrpc::context().deadline;
+    let later = deadline.saturating_duration_since(base).as_nanos();
+    let earlier = base.saturating_duration_since(deadline).as_nanos();
+    1 + later + (earlier << 64)
+}

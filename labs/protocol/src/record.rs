@@ -1,0 +1,282 @@
+//! Stored records, and the check that they are loaded as the same type.
+//!
+//! postcard does not describe its data, so most bytes decode as something. A record is therefore
+//! followed by its [`Shape`], which `labrpc::decode` ignores. Records without one still load.
+//! Rejected: the type's name, which differs between `&str` and `String` and changes when a type is
+//! moved; JSON, which cannot hold every value.
+
+use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
+use serde::ser::{self, Serializer};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// What serde sees of a value's type.
+#[derive(Default, Serialize, Deserialize)]
+struct Shape<'a> {
+    /// A hash of the types of its numbers and strings, in order. Bytes do not count, because they
+    /// can be written one by one and read together.
+    primitives: u64,
+    /// The names of its fields and variants.
+    #[serde(borrow)]
+    names: BTreeSet<&'a str>,
+}
+
+impl Shape<'_> {
+    fn add(&mut self, primitive: &str) {
+        for byte in primitive.bytes() {
+            self.primitives = self.primitives.wrapping_mul(31).wrapping_add(byte.into());
+        }
+    }
+}
+
+pub(crate) fn encode(record: &impl Serialize) -> Vec<u8> {
+    let mut bytes = labrpc::encode(record);
+    let mut shape = Shape::default();
+    record.serialize(&mut shape).expect("it has just been serialized");
+    bytes.extend(labrpc::encode(&shape));
+    bytes
+}
+
+/// Returns `None` if the record is of another type.
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let mut deserializer = postcard::Deserializer::from_bytes(bytes);
+    let mut expected = Shape::default();
+    let record = T::deserialize(Observed(&mut deserializer, &mut expected)).ok()?;
+    let rest = deserializer.finalize().ok()?;
+    let matches = |(stored, rest): (Shape<'_>, &[u8])| {
+        rest.is_empty()
+            && stored.primitives == expected.primitives
+            && stored.names.is_subset(&expected.names)
+    };
+    (rest.is_empty() || postcard::take_from_bytes(rest).is_ok_and(matches)).then_some(record)
+}
+
+type Step<T = ()> = Result<T, fmt::Error>;
+type Name = &'static str;
+
+/// Implements the methods of `Serializer` that add a primitive, or at most the name of a variant.
+macro_rules! serialize {
+    ($($method:ident: $type:ty),*) => { $(
+        fn $method(self, _: $type) -> Step {
+            self.add(stringify!($type));
+            Ok(())
+        }
+    )* };
+    ($($method:ident($($type:ty),* $(; $variant:ident, $($rest:ty),*)?) -> $output:tt),*) => { $(
+        fn $method(self, $(_: $type,)* $($variant: Name, $(_: $rest),*)?) -> Step<$output> {
+            $(self.names.insert($variant);)?
+            Ok(serialize!(@ self $output))
+        }
+    )* };
+    (@ $shape:ident ()) => { () };
+    (@ $shape:ident Self) => { $shape };
+}
+
+impl Serializer for &mut Shape<'static> {
+    type Ok = ();
+    type Error = fmt::Error;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    serialize! {
+        serialize_bool: bool, serialize_char: char, serialize_str: &str, serialize_f32: f32,
+        serialize_f64: f64, serialize_i8: i8, serialize_i16: i16, serialize_i32: i32,
+        serialize_i64: i64, serialize_i128: i128, serialize_u16: u16, serialize_u32: u32,
+        serialize_u64: u64, serialize_u128: u128
+    }
+    serialize! {
+        serialize_u8(u8) -> (), serialize_bytes(&[u8]) -> (), serialize_none() -> (),
+        serialize_unit() -> (), serialize_unit_struct(Name) -> (),
+        serialize_unit_variant(Name, u32; variant,) -> (),
+        serialize_seq(Option<usize>) -> Self, serialize_map(Option<usize>) -> Self,
+        serialize_tuple(usize) -> Self, serialize_tuple_struct(Name, usize) -> Self,
+        serialize_struct(Name, usize) -> Self,
+        serialize_tuple_variant(Name, u32; variant, usize) -> Self,
+        serialize_struct_variant(Name, u32; variant, usize) -> Self
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Step {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Step {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T>(self, _: Name, _: u32, variant: Name, value: &T) -> Step
+    where
+        T: Serialize + ?Sized,
+    {
+        self.names.insert(variant);
+        value.serialize(self)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+macro_rules! serialize_parts {
+    ($($compound:ident { $($method:ident($($key:ident)?))* })*) => { $(
+        impl ser::$compound for &mut Shape<'static> {
+            type Ok = ();
+            type Error = fmt::Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Step {
+                $(self.names.insert($key);)?
+                value.serialize(&mut **self)
+            })*
+
+            fn end(self) -> Step {
+                Ok(())
+            }
+        }
+    )* };
+}
+
+serialize_parts! {
+    SerializeSeq { serialize_element() } SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() } SerializeTupleVariant { serialize_field() }
+    SerializeStruct { serialize_field(key) } SerializeStructVariant { serialize_field(key) }
+    SerializeMap { serialize_key() serialize_value() }
+}
+
+/// Wraps each part of a deserialization, and notes what the type asks for.
+struct Observed<'a, T>(T, &'a mut Shape<'static>);
+
+/// Implements methods that pass their visitor on.
+macro_rules! deserialize {
+    ($($method:ident: $type:ty),*) => { $(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+            self.1.add(stringify!($type));
+            self.0.$method(visitor)
+        }
+    )* };
+    ($($method:ident($($argument:ident: $type:ty),* $(; $names:ident)?)),*) => { $(
+        fn $method<V: Visitor<'de>>(
+            self, $($argument: $type,)* $($names: &'static [Name],)? visitor: V,
+        ) -> Result<V::Value, Self::Error> {
+            $(self.1.names.extend($names);)?
+            self.0.$method($($argument,)* $($names,)? Observed(visitor, self.1))
+        }
+    )* };
+    (unobserved $($method:ident),*) => { $(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+            self.0.$method(visitor)
+        }
+    )* };
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Observed<'_, D> {
+    type Error = D::Error;
+
+    deserialize! {
+        deserialize_bool: bool, deserialize_char: char, deserialize_str: &str,
+        deserialize_string: &str, deserialize_f32: f32, deserialize_f64: f64, deserialize_i8: i8,
+        deserialize_i16: i16, deserialize_i32: i32, deserialize_i64: i64, deserialize_i128: i128,
+        deserialize_u16: u16, deserialize_u32: u32, deserialize_u64: u64, deserialize_u128: u128
+    }
+    deserialize! {
+        deserialize_option(), deserialize_unit(), deserialize_seq(), deserialize_map(),
+        deserialize_unit_struct(name: Name), deserialize_newtype_struct(name: Name),
+        deserialize_tuple(length: usize), deserialize_tuple_struct(name: Name, length: usize),
+        deserialize_struct(name: Name; fields), deserialize_enum(name: Name; variants)
+    }
+    deserialize! {
+        unobserved deserialize_u8, deserialize_bytes, deserialize_byte_buf, deserialize_any,
+        deserialize_identifier, deserialize_ignored_any
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+macro_rules! visit {
+    ($($method:ident($part:ident)),*) => { $(
+        fn $method<P: de::$part<'de>>(self, part: P) -> Result<V::Value, P::Error> {
+            self.0.$method(Observed(part, self.1))
+        }
+    )* };
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for Observed<'_, V> {
+    type Value = V::Value;
+
+    visit! {
+        visit_some(Deserializer), visit_newtype_struct(Deserializer), visit_seq(SeqAccess),
+        visit_map(MapAccess), visit_enum(EnumAccess)
+    }
+
+    fn visit_none<E: de::Error>(self) -> Result<V::Value, E> {
+        self.0.visit_none()
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<V::Value, E> {
+        self.0.visit_unit()
+    }
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(formatter)
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Observed<'_, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        self.0.deserialize(Observed(deserializer, self.1))
+    }
+}
+
+macro_rules! next {
+    ($($method:ident -> $output:ty),*) => { $(
+        fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$output, A::Error> {
+            self.0.$method(Observed(seed, self.1))
+        }
+    )* };
+}
+
+impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Observed<'_, A> {
+    type Error = A::Error;
+
+    next!(next_element_seed -> Option<S::Value>);
+}
+
+impl<'de, A: de::MapAccess<'de>> de::MapAccess<'de> for Observed<'_, A> {
+    type Error = A::Error;
+
+    next!(next_key_seed -> Option<S::Value>, next_value_seed -> S::Value);
+}
+
+impl<'a, 'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Observed<'a, A> {
+    type Error = A::Error;
+    type Variant = Observed<'a, A::Variant>;
+
+    fn variant_seed<S>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error>
+    where
+        S: DeserializeSeed<'de>,
+    {
+        self.0.variant_seed(seed).map(|(value, variant)| (value, Observed(variant, self.1)))
+    }
+}
+
+impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Observed<'_, A> {
+    type Error = A::Error;
+
+    deserialize!(tuple_variant(length: usize), struct_variant(; fields));
+
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.0.unit_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.newtype_variant_seed(Observed(seed, self.1))
+    }
+}

@@ -1,0 +1,95 @@
+//! Sends commands to a group, and retries them until its leader answers.
+
+use crate::StateMachine;
+use crate::messages::{Request, Response, SessionId};
+use protocol::{Node, Server};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::time::Duration;
+use tarpc::client::stub::Stub;
+use tokio::time::{sleep, timeout};
+
+/// Longer than a leader needs to notice that it is cut off.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+
+/// Executes commands on a group. The group remembers every client for good, so keep one and clone
+/// it.
+pub struct Client<M> {
+    state: Rc<State>,
+    machine: PhantomData<M>,
+}
+
+struct State {
+    node: Node,
+    group: Vec<Server>,
+    session: SessionId,
+    /// The position in `group` of the server to try first.
+    leader: Cell<usize>,
+    last_number: Cell<u64>,
+    pending: RefCell<BTreeSet<u64>>,
+}
+
+/// Ends a request, even if its future is dropped.
+struct Pending<'a>(&'a State, u64);
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.0.pending.borrow_mut().remove(&self.1);
+    }
+}
+
+impl<M> Clone for Client<M> {
+    fn clone(&self) -> Self {
+        Client { state: self.state.clone(), machine: PhantomData }
+    }
+}
+
+impl<M: StateMachine> Client<M> {
+    /// Creates a client on any node, including a server of this or another group.
+    ///
+    /// # Panics
+    /// Panics if the group is empty.
+    #[track_caller]
+    pub fn new(node: &Node, group: &[Server]) -> Client<M> {
+        assert!(!group.is_empty(), "cannot create a client: the group has no servers");
+        let state = State {
+            node: node.clone(),
+            group: group.to_vec(),
+            session: SessionId { node: node.id(), nonce: node.random(0..=u64::MAX) },
+            leader: Cell::new(0),
+            last_number: Cell::new(0),
+            pending: RefCell::default(),
+        };
+        Client { state: Rc::new(state), machine: PhantomData }
+    }
+
+    /// Executes a command exactly once, and returns its result. It waits for as long as the group
+    /// has no majority. If the future is dropped, the command takes effect at most once.
+    pub async fn execute(&self, command: M::Command) -> M::Output {
+        let State { node, group, session, leader, last_number, pending } = &*self.state;
+        let number = last_number.replace(last_number.get() + 1);
+        pending.borrow_mut().insert(number);
+        let _pending = Pending(&self.state, number);
+        let oldest_pending = pending.borrow().first().copied().unwrap_or(number);
+        let request = Request { command, session: *session, number, oldest_pending };
+        let mut position = leader.get();
+        loop {
+            let stub = node.connect::<_, Response<M::Output>>(group[position]);
+            let call = stub.call(protocol::context(), request.clone());
+            let hint = match timeout(ATTEMPT_TIMEOUT, call).await {
+                Ok(Ok(Response::Done(output))) => {
+                    leader.set(position);
+                    return output;
+                }
+                Ok(Ok(Response::NotLeader { leader })) => leader,
+                _ => None,
+            };
+            let hint = group.iter().position(|server| Some(*server) == hint);
+            position = hint.unwrap_or((position + 1) % group.len());
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}
