@@ -150,8 +150,9 @@ pub fn snapshot_bytes(saved: &Saved) -> u64 {
 pub fn durable(saved: &Saved) -> Durable {
     let log = (saved.log.last_index(), saved.log.last_term());
     let snap = saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
-    // A snapshot that was just received may extend beyond the log.
-    let last = if snap.0 > log.0 { snap } else { log };
+    // A snapshot that was just received replaces a log that lacks its last entry, even a longer one.
+    let replaces_log = snap.0 > saved.log.base().0 && saved.log.term_at(snap.0) != Some(snap.1);
+    let last = if replaces_log { snap } else { log };
     Durable { hard: saved.hard, last, snap: snap.0 }
 }
 

@@ -153,6 +153,8 @@ fn a_crash_between_snapshot_and_compaction() -> anyhow::Result<()> {
         let snap = Snap { index: 57, term: 3, data: Vec::new() };
         let mut disk =
             Saved { log: Log::of(entries(entry_count, 2)), snap: Some(snap), ..Saved::default() };
+        let last = storage::durable(&disk).last;
+        ensure!(last == (57, 3), "with {entry_count} entries left, the disk ends at {last:?}");
         storage::apply(&mut disk, &Write::Log(Change { from: 58, entries: entries(40, 3) }));
         let base = disk.log.base();
         let last = disk.log.last_index();
