@@ -89,7 +89,7 @@ impl Groups {
     #[instrument(skip(self, changes))]
     async fn complete(self, txn: Txn, changes: Amounts) {
         let proposal = self.collect_votes(txn, &changes).await;
-        let decision = self.coordinator.execute(Command::Decide(txn, proposal.clone())).await;
+        let decision = self.coordinator.execute(Command::Decide(txn, proposal)).await;
         let commit = decision.flatten().is_some();
         for shard in split(&changes).into_keys() {
             self.shards[shard].execute(shard::Command::Finish { txn, commit }).await;

@@ -12,7 +12,10 @@ use tracing::info;
 pub(crate) enum Command {
     /// Returns the balances as a yes vote.
     Prepare(Txn, Amounts),
-    Finish { txn: Txn, commit: bool },
+    Finish {
+        txn: Txn,
+        commit: bool,
+    },
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -12,7 +12,6 @@ const ACCOUNTS: u64 = 6;
 
 fn main() -> ExitCode {
     let decided = |commit| event("Decided").with("commit", commit);
-    let finished = |commit| event("Finished").with("commit", commit);
     let rules = vec![
         Rule::named("unanimity", "A transaction commits only if all its shards have prepared it.")
             .per(&["txn"])
@@ -20,9 +19,9 @@ fn main() -> ExitCode {
         Rule::named("atomicity", "No transaction is decided both ways.")
             .per(&["txn"])
             .never_both(decided(true), decided(false)),
-        Rule::named("durable-decision", "A shard commits only once that decision is replicated.")
-            .per(&["txn"])
-            .only_after(finished(true), decided(true)),
+        Rule::named("durable-decision", "A shard acts only on a decision that is replicated.")
+            .per(&["txn", "commit"])
+            .only_after("Finished", "Decided"),
         Rule::named("termination", "A shard that prepares a transaction releases its locks again.")
             .per(&["txn", "shard"])
             .eventually("Prepared", "Finished"),
@@ -35,7 +34,11 @@ fn main() -> ExitCode {
         Test::new("transactions_02_leaders", "Each group loses its leader often.", leaders),
         Test::new("transactions_03_lost", "One server of each group is gone for good.", lost),
     ];
-    protocol_sim::main(transactions::start, rules, tests.into_iter().map(|test| test.servers(9)).collect())
+    protocol_sim::main(
+        transactions::start,
+        rules,
+        tests.into_iter().map(|test| test.servers(9)).collect(),
+    )
 }
 
 fn check_unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
@@ -83,7 +86,8 @@ impl Model for Accounts {
 async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
     let history = cluster.history(Accounts::default());
     let run = async move |bank: &Bank, txn, changes: Amounts| {
-        let operation = async { bank.run(txn, &changes).await.map_or(Outcome::Failed, Outcome::Done) };
+        let operation =
+            async { bank.run(txn, &changes).await.map_or(Outcome::Failed, Outcome::Done) };
         history.record(changes.clone(), operation).await != Outcome::Failed
     };
     for first_txn in [100, 200, 300] {
