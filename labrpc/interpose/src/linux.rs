@@ -1,7 +1,7 @@
 //! Linux with the GNU C library. The linker prefers the functions defined here over the library's
 //! functions of the same name.
 
-use crate::kernel::{EPOCH, FATAL_SIGNALS, UPTIME, futex_deadline};
+use crate::kernel::{FATAL_SIGNALS, UPTIME, epoch, futex_deadline};
 use crate::state::{
     Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed,
 };
@@ -50,7 +50,7 @@ fn forbids_blocking(state: &State) -> bool {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     let base = match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(EPOCH),
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(epoch()),
         libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => Some(UPTIME),
         libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_BOOTTIME => Some(UPTIME),
         _ => None,

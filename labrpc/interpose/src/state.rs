@@ -44,6 +44,8 @@ pub(crate) struct State {
     pub(crate) blocking_forbidden: Cell<bool>,
     /// The time that the thread's clocks report, in virtual nanoseconds.
     pub(crate) now: Cell<u64>,
+    /// How many seconds the wall clock is ahead.
+    pub(crate) clock_offset: Cell<i64>,
     /// The state of the thread's random number generator, and how many numbers it has drawn.
     pub(crate) rng_state: Cell<u64>,
     pub(crate) draws: Cell<u64>,
@@ -68,6 +70,7 @@ thread_local! {
         enabled: Cell::new(false),
         blocking_forbidden: Cell::new(false),
         now: Cell::new(0),
+        clock_offset: Cell::new(0),
         rng_state: Cell::new(0),
         draws: Cell::new(0),
         next_random_offset: Cell::new(0),
@@ -96,6 +99,11 @@ pub fn total_allocated() -> u64 {
 /// Sets the time that this thread's clocks report, in virtual nanoseconds.
 pub fn set_now(ns: u64) {
     STATE.with(|state| state.now.set(ns));
+}
+
+/// Sets how many seconds this thread's wall clock is ahead.
+pub fn set_clock_offset(seconds: i64) {
+    STATE.with(|state| state.clock_offset.set(seconds));
 }
 
 /// Sets whether blocking this thread or starting another one counts as misuse, as it does in node

@@ -6,12 +6,16 @@ use std::collections::BinaryHeap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
+use tokio::world::Alarm;
 
 /// An action scheduled for a given instant.
 pub(crate) enum Action {
     /// Wakes a sleeper.
     Wake(Rc<Sleeper>),
+    /// Completes a sleep of tokio's.
+    Ring(Weak<Alarm>),
     /// Changes the world, for example by delivering a message.
     Callback(Box<dyn FnOnce()>),
 }
@@ -69,8 +73,11 @@ impl Clock {
     pub(crate) fn next(&self) -> Option<Action> {
         loop {
             let Reverse(next) = self.heap.borrow_mut().pop()?;
-            let abandoned =
-                matches!(&next.action, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
+            let abandoned = match &next.action {
+                Action::Wake(sleeper) => Rc::strong_count(sleeper) == 1,
+                Action::Ring(alarm) => alarm.strong_count() == 0,
+                Action::Callback(_) => false,
+            };
             if !abandoned {
                 self.now.set(next.at);
                 labrpc_interpose::set_now(next.at);

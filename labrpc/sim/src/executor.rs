@@ -170,11 +170,12 @@ impl Executor {
         true
     }
 
-    /// Puts a pending task back, unless it was dropped while running.
-    pub(crate) fn put_back(&self, running: RunningTask) {
-        if let Some(task) = self.tasks.borrow_mut().get(running.id) {
-            task.future = Some((running.future, running.waker));
-        }
+    /// Puts a pending task back. Returns it instead if it was removed while running.
+    pub(crate) fn put_back(&self, running: RunningTask) -> Option<RunningTask> {
+        let mut tasks = self.tasks.borrow_mut();
+        let Some(task) = tasks.get(running.id) else { return Some(running) };
+        task.future = Some((running.future, running.waker));
+        None
     }
 
     /// Removes a finished task.

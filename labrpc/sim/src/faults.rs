@@ -60,13 +60,15 @@ impl Sim {
         nodes.read(node, |state| state.disk.crash_at(point));
     }
 
-    /// Sets a node's wall clock so many seconds ahead of the true time. Its monotonic clock is not
-    /// affected.
+    /// Sets a node's wall clock this many seconds ahead of the true time, or behind it, but not
+    /// before 1970. The offset survives restarts, and 0 ends the fault. `Instant` and timers are
+    /// not affected.
     pub fn set_clock(&self, node: Node, offset_seconds: i64) {
         if offset_seconds == 0
             || self.begin_fault("set the clock of", &format!("{node} to {offset_seconds:+} s"))
         {
             self.world.machines.clock_offsets.borrow_mut().insert(node, offset_seconds);
+            self.world.use_wall_clock();
         }
     }
 

@@ -1,6 +1,6 @@
 //! The simulated world as a node's code sees it: [`labrpc::Host`] and the `tokio` functions.
 
-use crate::clock::Clock;
+use crate::clock::{Action, Clock};
 use crate::executor::Executor;
 use crate::incarnation::Incarnation;
 use crate::random::Stream;
@@ -9,8 +9,9 @@ use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use std::panic::Location;
 use std::rc::Rc;
+use std::sync::Weak;
 use std::time::Duration;
-use tokio::world::Refused;
+use tokio::world::{Alarm, Refused};
 
 /// One incarnation's clock and tasks.
 #[derive(Clone)]
@@ -110,6 +111,11 @@ impl tokio::world::Node for TokioNode {
 
     fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
         self.runtime.spawn(task);
+    }
+
+    fn set_alarm(&self, at: Duration, alarm: Weak<Alarm>) {
+        let at = u64::try_from(at.as_nanos()).unwrap_or(u64::MAX);
+        self.runtime.clock.schedule(at, Action::Ring(alarm));
     }
 
     fn choose(&self, count: u32) -> u32 {

@@ -7,6 +7,7 @@ use crate::host::{RefusedCall, Runtime, SimHost, TokioNode};
 use crate::incarnation::Incarnation;
 use crate::random::Stream;
 use crate::trace::Trace;
+use crate::{printed, turn};
 use labrpc::schema::{Event, Node};
 use labrpc::{Handler, Host, Recorder};
 use raftlab_types::sorted::SortedMap;
@@ -142,7 +143,11 @@ impl Nodes {
         self.executor.resume(node);
         // A handler's destructor may access a node.
         drop(states);
-        drop(handlers);
+        if turn::current_node() == Some(node) {
+            printed::end_line();
+            turn::set_down(true);
+        }
+        self.drop_while_down(|| drop(handlers));
         disk.crash();
         if let Some(server_id) = node.server() {
             // The crash happens after everything that the incarnation recorded, so its cause is the
@@ -157,14 +162,16 @@ impl Nodes {
         }
     }
 
-    /// Drops tasks as a node that is down, so that what their destructors spawn never runs.
+    /// Drops tasks as a node that is down, so that their destructors record and start nothing.
     pub(crate) fn drop_while_down(&self, drop_tasks: impl FnOnce()) {
         let incarnation = Incarnation::new(Node::Run, 0);
         incarnation.end();
         let runtime = Runtime { incarnation, ..self.test_context.runtime.clone() };
         let previous_world =
             tokio::world::enter(Some(Rc::new(TokioNode::new(runtime, self.seed, Rc::default()))));
+        let was_down = turn::set_down(true);
         drop_tasks();
+        turn::set_down(was_down);
         tokio::world::enter(previous_world);
     }
 
@@ -181,7 +188,10 @@ impl Nodes {
     pub(crate) fn serve(&self, node: Node, service: &'static str, handler: Rc<dyn Handler>) {
         let mut states = self.states.borrow_mut();
         if let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) {
-            state.handlers.insert(service, handler);
+            let replaced = state.handlers.insert(service, handler);
+            // A handler's destructor may access a node.
+            drop(states);
+            drop(replaced);
         }
     }
 

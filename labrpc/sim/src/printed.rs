@@ -49,7 +49,9 @@ pub(crate) fn end_line() {
 
 /// Captures printed text if this thread is running a simulation.
 fn capture(text: Arguments<'_>) -> bool {
-    let is_recording = |printer: &Printer| printer.recorder.is_some() && printer.lines <= MAX_LINES;
+    let is_recording = |printer: &Printer| {
+        printer.recorder.is_some() && printer.lines <= MAX_LINES && !turn::is_down()
+    };
     match PRINTER.with_borrow(|printer| printer.as_ref().map(is_recording)) {
         None => return false,
         // Skip formatting, which is the most expensive step.

@@ -210,6 +210,18 @@ impl Sim {
         self.world.test_recorder.clone()
     }
 
+    /// Returns the recorder of the node whose code is running, or else the test's. The code of a
+    /// crashed node gets one that records nothing.
+    pub fn current_recorder(&self) -> Recorder {
+        if crate::turn::is_down() {
+            let closed = Recorder::new(self.world.trace.clone(), Node::Run, 0);
+            closed.close();
+            return closed;
+        }
+        let recorder = crate::turn::current_node().and_then(|node| self.recorder(node));
+        recorder.unwrap_or_else(|| self.controller())
+    }
+
     /// Returns whether the node is running.
     pub fn is_up(&self, node: Node) -> bool {
         self.world.nodes.is_up(node)

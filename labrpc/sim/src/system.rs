@@ -34,6 +34,14 @@ pub(crate) struct Machines {
     pub(crate) clock_offsets: RefCell<SortedMap<Node, i64>>,
 }
 
+impl Machines {
+    /// Returns the clock offset of the node whose code is running.
+    pub(crate) fn clock_offset(&self) -> i64 {
+        let offsets = self.clock_offsets.borrow();
+        turn::current_node().and_then(|node| offsets.get(&node).copied()).unwrap_or(0)
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct SimulatedSystem {
     pub(crate) network: Rc<Network>,
@@ -119,9 +127,7 @@ impl System for SimulatedSystem {
     }
 
     fn unix_time(&self) -> Duration {
-        let offset =
-            self.machines.clock_offsets.borrow().get(&self.current().node).copied().unwrap_or(0);
-        Duration::from_secs(START_SECONDS.saturating_add_signed(offset))
+        Duration::from_secs(START_SECONDS.saturating_add_signed(self.machines.clock_offset()))
             + Duration::from_nanos(self.network.clock.now())
     }
 

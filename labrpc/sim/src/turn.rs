@@ -10,6 +10,7 @@ pub type Turn = (Node, u64);
 
 thread_local! {
     static TURN: Cell<Option<Turn>> = const { Cell::new(None) };
+    static IS_DOWN: Cell<bool> = const { Cell::new(false) };
     static COUNTER: RefCell<Option<Arc<AtomicU64>>> = const { RefCell::new(None) };
 }
 
@@ -42,6 +43,17 @@ pub(crate) fn current_node() -> Option<Node> {
     current_turn().map(|(node, _)| node)
 }
 
+/// Returns whether the running code belongs to a node that has crashed: a destructor, or the rest
+/// of the turn in which it crashed. Such code must leave no trace.
+pub(crate) fn is_down() -> bool {
+    IS_DOWN.get()
+}
+
+/// Sets [`is_down`] until the turn ends, and returns the previous value.
+pub(crate) fn set_down(is_down: bool) -> bool {
+    IS_DOWN.replace(is_down)
+}
+
 pub(crate) fn begin(node: Node, now_ns: u64) {
     TURN.set(Some((node, now_ns)));
     count(1);
@@ -54,6 +66,7 @@ pub(crate) fn begin_isolated() {
 
 pub(crate) fn end() {
     TURN.set(None);
+    IS_DOWN.set(false);
     count(1);
 }
 

@@ -137,6 +137,7 @@ impl World {
                     return Err(Outcome::Aborted(self.time_limit_abort()));
                 }
                 Some(Action::Wake(sleeper)) => sleeper.fire(),
+                Some(Action::Ring(alarm)) => tokio::world::Alarm::ring(&alarm),
                 Some(Action::Callback(action)) => action(),
             }
         }
@@ -171,6 +172,7 @@ impl World {
         let mut cx = Context::from_waker(&running.waker);
         let previous_world = tokio::world::enter(Some(self.nodes.tokio(owner)));
         turn::begin(owner, self.clock.now());
+        self.use_wall_clock();
         labrpc_interpose::forbid_blocking(owner != Node::Run);
         let result = panics::catch(|| running.future.as_mut().poll(&mut cx));
         // The test may have assigned its turn to another node, whose code then panicked.
@@ -178,15 +180,21 @@ impl World {
         labrpc_interpose::forbid_blocking(false);
         printed::end_line();
         turn::end();
+        self.use_wall_clock();
         tokio::world::enter(previous_world);
         let t_ns = self.clock.now();
         if let Some((node, misuse, location)) =
             self.pending_misuse.take().or_else(|| self.take_misuse(node))
         {
+            self.nodes.drop_while_down(|| drop(running));
             return Some(Abort::Misused { node, t_ns, what: misuse, place: location });
         }
         match result {
-            Ok(Poll::Pending) => self.executor.put_back(running),
+            Ok(Poll::Pending) => {
+                if let Some(crashed) = self.executor.put_back(running) {
+                    self.nodes.drop_while_down(|| drop(crashed));
+                }
+            }
             Ok(Poll::Ready(())) => self.executor.remove(running),
             Err(CaughtPanic::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
             Err(CaughtPanic::Panic { message, place: location }) => {
@@ -200,6 +208,8 @@ impl World {
     pub(crate) fn run_as<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
         let Some(previous) = turn::switch_node(node) else { return code() };
         let previous_world = tokio::world::enter(Some(self.nodes.tokio(node)));
+        let was_down = turn::set_down(false);
+        self.use_wall_clock();
         labrpc_interpose::forbid_blocking(true);
         let result = code();
         labrpc_interpose::forbid_blocking(previous != Node::Run);
@@ -210,7 +220,14 @@ impl World {
             self.pending_misuse.set(Some(first));
         }
         turn::switch_node(previous);
+        turn::set_down(was_down);
+        self.use_wall_clock();
         result
+    }
+
+    /// Makes this thread's wall clock that of the node whose code is running.
+    pub(crate) fn use_wall_clock(&self) {
+        labrpc_interpose::set_clock_offset(self.machines.clock_offset());
     }
 
     /// Returns the misuse by the code that ran last, if any, and attributes it to `node`.

@@ -1,53 +1,28 @@
 //! Tests which branch `select!` polls first.
 
-use super::{ms, run, run_with};
-use std::cell::RefCell;
+use super::{ms, run, tokio};
 use std::future::{pending, ready};
-use std::rc::Rc;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-/// Returns which of three branches, all of them ready, wins in each of 32 rounds.
-fn collect_winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
-    let winners = Rc::new(RefCell::new(Vec::new()));
-    let shared_winners = winners.clone();
-    let world = run_with(seed, async move {
-        for _ in 0..32 {
-            let winner = tokio::select! {
-                number = ready(0) => number,
-                number = ready(1) => number,
-                number = ready(2) => number,
-            };
-            shared_winners.borrow_mut().push(winner);
-        }
-    });
-    (winners.take(), world.branch_counts.take())
-}
-
 #[test]
-fn the_node_determines_the_branch_order() {
-    let (first, branch_counts) = collect_winners(7);
-    assert_eq!(branch_counts, [3; 32], "each poll draws one random number, for its branches");
-    assert_eq!(collect_winners(7).0, first);
-    assert_ne!(collect_winners(8).0, first);
-    for branch in 0..3 {
-        assert!(first.contains(&branch), "{branch} never wins: {first:?}");
-    }
-    // The test world's random numbers, computed by hand. They will differ if anything else draws a
-    // number.
-    let mut state = 7_u32;
-    let expected: Vec<u32> = std::iter::repeat_with(|| {
-        state = state.wrapping_mul(2_654_435_761).wrapping_add(12_345);
-        (state >> 16) % 3
-    })
-    .take(32)
-    .collect();
-    assert_eq!(first, expected);
+fn select_is_fair() {
+    run(async {
+        let mut has_won = [false; 3];
+        for _ in 0..200 {
+            tokio::select! {
+                () = ready(()) => has_won[0] = true,
+                () = ready(()) => has_won[1] = true,
+                () = ready(()) => has_won[2] = true,
+            }
+        }
+        assert_eq!(has_won, [true; 3]);
+    });
 }
 
 #[test]
 fn biased_select_polls_in_source_order() {
-    let world = run(async {
+    run(async {
         for _ in 0..32 {
             tokio::select! {
                 biased;
@@ -57,7 +32,6 @@ fn biased_select_polls_in_source_order() {
             }
         }
     });
-    assert!(world.branch_counts.borrow().is_empty());
 }
 
 #[test]

@@ -1,44 +1,54 @@
-//! Tests the synchronization between tasks of a simulated node.
+//! Tests the synchronization between tasks.
 
-use super::{ms, new_log, run};
-use std::rc::Rc;
+use super::{ms, panic_message, run, tokio};
+use futures::FutureExt;
+use std::sync::Arc;
 use tokio::sync::{Barrier, Mutex, Notify, Semaphore, broadcast, mpsc, oneshot, watch};
-use tokio::task::{JoinSet, yield_now};
-use tokio::time::sleep;
-
-/// Enough receivers to make a random order visible: tokio distributes them over eight lists.
-const RECEIVERS: usize = 24;
+use tokio::sync::mpsc::error::{SendTimeoutError, TrySendError};
+use tokio::task::yield_now;
+use tokio::time::{Duration, Instant, sleep};
 
 #[test]
-fn watch_receivers_wake_in_order() {
+fn a_watch_checks_each_value_once_and_needs_no_clone() {
+    struct Unique(u8);
     run(async {
-        let order = new_log();
-        let (sender, receiver) = watch::channel(0);
-        let mut tasks = JoinSet::new();
-        for number in 0..RECEIVERS {
-            let order = order.clone();
-            let mut receiver = receiver.clone();
-            tasks.spawn(async move {
-                receiver.changed().await.expect("the sender exists");
-                order.borrow_mut().push(number);
-                assert_eq!(
-                    *receiver.wait_for(|value| *value == 2).await.expect("the value is sent"),
-                    2
-                );
-                order.borrow_mut().push(number);
-                assert!(receiver.changed().await.is_err(), "the sender is gone");
-                order.borrow_mut().push(number);
-            });
-        }
-        for value in [1, 2] {
-            yield_now().await;
-            sender.send(value).expect("there are receivers");
+        let (sender, receiver) = watch::channel(Unique(0));
+        let mut receiver = receiver.clone();
+        sender.send_replace(Unique(1));
+        tokio::spawn(async move {
+            sender.send_replace(Unique(2));
             sleep(ms(1)).await;
-        }
+        });
+        assert!(receiver.wait_for(|value| value.0 == 1).await.is_ok_and(|new| new.has_changed()));
+        let mut checked = Vec::new();
+        let is_never = |value: &Unique| {
+            checked.push(value.0);
+            false
+        };
+        assert!(receiver.wait_for(is_never).await.is_err());
+        assert_eq!(checked, [1, 2]);
+    });
+}
+
+#[test]
+fn a_bounded_sender_times_out_and_reserves() {
+    run(async {
+        let start = Instant::now();
+        let (sender, mut receiver) = mpsc::channel(1);
+        assert_eq!(sender.send_timeout(1, Duration::MAX).await, Ok(()));
+        assert_eq!(sender.send_timeout(2, ms(7)).await, Err(SendTimeoutError::Timeout(2)));
+        assert!(matches!(sender.clone().try_reserve_owned(), Err(TrySendError::Full(_))));
+        assert_eq!((start.elapsed(), receiver.recv().await), (ms(7), Some(1)));
+        let weak = sender.downgrade().clone();
+        let sender = sender.reserve_owned().await.expect("there is room").release();
+        let sender: mpsc::Sender<u8> = sender.try_reserve_owned().expect("there is room").send(3);
+        assert!(weak.upgrade().is_some_and(|other| other.same_channel(&sender)));
+        receiver.close();
+        assert_eq!(sender.send_timeout(4, ms(7)).await, Err(SendTimeoutError::Closed(4)));
         drop(sender);
-        tasks.join_all().await;
-        let expected: Vec<usize> = (0..3).flat_map(|_| 0..RECEIVERS).collect();
-        assert_eq!(*order.borrow(), expected);
+        assert_eq!((weak.upgrade().is_none(), receiver.recv().await), (true, Some(3)));
+        assert!(panic_message(|| mpsc::channel::<u8>(0)).contains("requires buffer > 0"));
+        assert!(panic_message(|| receiver.blocking_recv()).contains("Cannot block"));
     });
 }
 
@@ -56,6 +66,9 @@ fn a_watch_keeps_the_last_value() {
         assert!(receiver.has_changed().expect("the channel is open"));
         receiver.changed().await.expect("the value has changed");
         assert_eq!((*receiver.borrow_and_update(), sender.receiver_count()), (3, 1));
+        receiver.mark_changed();
+        receiver.mark_unchanged();
+        assert!(receiver.changed().now_or_never().is_none());
         receiver.mark_changed();
         receiver.changed().await.expect("the value counts as unseen");
         let second = sender.clone();
@@ -82,24 +95,14 @@ fn a_watch_keeps_the_last_value() {
 }
 
 #[test]
-fn barriers_open_in_order_and_are_reusable() {
+fn a_barrier_has_one_leader_per_round_and_counts_cancelled_waits() {
     run(async {
-        let order = new_log();
-        let barrier = Rc::new(Barrier::new(RECEIVERS));
-        for number in 0..2 * RECEIVERS {
-            let order = order.clone();
-            let barrier = barrier.clone();
-            tokio::spawn(async move {
-                let is_leader = barrier.wait().await.is_leader();
-                order.borrow_mut().push((number, is_leader));
-            });
+        let barrier = Barrier::new(3);
+        for _ in 0..2 {
+            assert!(barrier.wait().now_or_never().is_none());
+            let (first, last) = tokio::join!(biased; barrier.wait(), barrier.wait());
+            assert!(!first.is_leader() && last.is_leader());
         }
-        sleep(ms(1)).await;
-        let first = RECEIVERS - 1;
-        let second = 2 * RECEIVERS - 1;
-        let mut expected = vec![(first, true), (second, true)];
-        expected.extend((0..first).chain(RECEIVERS..second).map(|number| (number, false)));
-        assert_eq!(*order.borrow(), expected);
         assert!(Barrier::new(0).wait().await.is_leader());
     });
 }
@@ -110,9 +113,9 @@ fn tokios_own_channels_and_locks_work() {
         let (reply_sender, reply) = oneshot::channel();
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let (broadcaster, mut listener) = broadcast::channel(2);
-        let lock = Rc::new(Mutex::new(0));
+        let lock = Arc::new(Mutex::new(0));
         let permits = Semaphore::new(1);
-        let notify = Rc::new(Notify::new());
+        let notify = Arc::new(Notify::new());
         let shared_lock = lock.clone();
         let notified = notify.clone();
         tokio::spawn(async move {

@@ -17,25 +17,8 @@
 //! (sleeps, timeouts, intervals, `Instant`), [`sync`] (channels, locks, `Notify`, `Semaphore`),
 //! [`select!`], [`join!`], [`try_join!`], [`pin!`] and [`task_local!`].
 //!
-//! # What is missing
-//!
-//! `net`, `fs`, `io`, `process`, `signal`, `runtime`, `LocalSet`, `#[tokio::main]` and
-//! `#[tokio::test]`. The compiler reports that it cannot find them in `tokio`. A node needs none of
-//! them: it reaches other nodes through its calls, its disk is `Host::disk`, and its environment
-//! runs it.
-//!
-//! # Differences from tokio
-//!
-//! - **Nothing needs to be `Send`.** A node's tasks always share one thread, and the stubs of
-//!   remote calls are not `Send`. [`spawn`] therefore accepts any `'static` future; on a real
-//!   system, it is `spawn_local` on the node's `LocalSet`. Handles stay on their thread as well.
-//! - **A panic in a simulated task ends the run**, and the report shows the panic. On a real
-//!   system, it ends the task, and the `JoinError` contains it.
-//! - **`spawn_blocking` and `block_in_place` fail the run in a simulation**, which has no threads;
-//!   the report shows the call site. A `blocking_` method of a lock or channel blocks the only
-//!   thread forever.
-//! - **Simulated timers are exact** to the nanosecond; the real ones round up to a millisecond.
-//! - There are no task ids, no `Builder`, and no way to spawn on another runtime.
+//! `labs/book/src/async.md` lists what is missing or different. `labrpc/tests/portable` runs the
+//! same programs on tokio and on this crate.
 //!
 //! Invariants: in a simulation, nothing here reads a clock or starts a thread, and all random
 //! numbers come from the node. The crate builds with any `RUSTFLAGS`, and does not depend on the

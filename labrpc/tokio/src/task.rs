@@ -61,7 +61,7 @@ where
     match current_node() {
         Some(node) => {
             node.refuse(Refused::SpawnBlocking, Location::caller());
-            handle::finished(work())
+            handle::finished(Ok(work()))
         }
         None => JoinHandle::real(real::task::spawn_blocking(work)),
     }

@@ -14,3 +14,6 @@ pub use real::time::MissedTickBehavior;
 pub use sleep::{Sleep, sleep, sleep_until};
 pub use std::time::Duration;
 pub use timeout::{Timeout, timeout, timeout_at};
+
+/// Longer durations are shortened to this one, as in tokio, so that no deadline overflows.
+const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);

@@ -4,12 +4,15 @@
 //! Each thread has its own current node, so simulations on several threads do not affect each
 //! other. Timers and tasks never store a node, but look up the current one each time.
 
+use futures::task::AtomicWaker;
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
 use std::future::Future;
 use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Weak;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -24,6 +27,15 @@ pub trait Node {
     /// Completes when [`now`](Node::now) has reached `at`.
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()>;
 
+    /// Rings `alarm` at `at`, which is in the future, unless it has been dropped by then.
+    fn set_alarm(&self, at: Duration, alarm: Weak<Alarm>) {
+        let sleep = self.sleep_until(at);
+        self.spawn(Box::pin(async move {
+            sleep.await;
+            Alarm::ring(&alarm);
+        }));
+    }
+
     /// Runs `task` concurrently until it ends or the node crashes, which drops it.
     fn spawn(&self, task: LocalBoxFuture<'static, ()>);
 
@@ -33,6 +45,23 @@ pub trait Node {
     /// Records that the code called a function that cannot be simulated, and where. The run ends
     /// after this poll.
     fn refuse(&self, call: Refused, location: &'static Location<'static>);
+}
+
+/// What a simulated sleep waits for. Unlike a node's futures, it is `Send`, as tokio's sleep is.
+#[derive(Debug, Default)]
+pub struct Alarm {
+    pub(crate) has_rung: AtomicBool,
+    pub(crate) waker: AtomicWaker,
+}
+
+impl Alarm {
+    /// Completes the sleep, if it still exists.
+    pub fn ring(alarm: &Weak<Alarm>) {
+        if let Some(alarm) = alarm.upgrade() {
+            alarm.has_rung.store(true, Ordering::Relaxed);
+            alarm.waker.wake();
+        }
+    }
 }
 
 /// A function that cannot be simulated. [`Display`](fmt::Display) prints its name.

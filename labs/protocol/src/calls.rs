@@ -137,7 +137,7 @@ where
         let service = self.service.clone();
         let recorder = self.recorder.clone();
         Box::pin(async move {
-            let (request, span): (S::Req, Option<Stamp>) =
+            let (request, span): (S::Req, events::CallerSpan) =
                 decode(&packet.body).map_err(invalid_data_error)?;
             let from = packet.from;
             let method = method_name(&request);

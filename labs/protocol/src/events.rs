@@ -3,16 +3,24 @@
 //! - Choice: one global subscriber, with all state in the current thread.
 //! - Reason: simulated runs execute in parallel, and must never wait for each other's locks.
 //! - Rejected: `tracing-subscriber`'s registry, which shares its spans between threads.
+//!
+//! Every level is recorded, whatever `RUST_LOG` says, so that a verdict depends only on the seed.
 
 use labrpc::Recorder;
-use labrpc::schema::{Durability, Event, Fields, Header, Node, RunId, SCHEMA, Server, Stamp};
+use labrpc::schema::{
+    Durability, Event, Fields, Header, LEVEL_FIELD, Node, RunId, SCHEMA, Server, Stamp,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Number, Value};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::fmt::{Debug, Display};
+use std::iter::successors;
 use std::rc::Rc;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Metadata, Span, Subscriber};
+use tracing::{Level, Metadata, Span, Subscriber};
 use tracing_core::span::Current;
 
 /// The target of the events that [`publish!`](crate::publish) creates.
@@ -26,18 +34,42 @@ struct State {
     source: Option<RecorderSource>,
     spans: BTreeMap<u64, OpenSpan>,
     last_id: u64,
-    /// The spans that have been entered, innermost last.
-    entered_spans: Vec<u64>,
+    /// The spans that have been entered, and by which node, innermost last.
+    entered_spans: Vec<(Option<Node>, u64)>,
+}
+
+impl State {
+    /// Returns a span and its ancestors in this process, innermost first.
+    fn scope(&self, id: Option<u64>) -> impl Iterator<Item = &OpenSpan> {
+        successors(id.and_then(|id| self.spans.get(&id)), |span| self.spans.get(&span.parent?))
+    }
+
+    /// Returns the first record of a span.
+    fn start(&self, id: Option<u64>) -> Option<Stamp> {
+        self.spans.get(&id?)?.start
+    }
+
+    /// Returns the current fields of a span and its ancestors. The innermost of a name wins.
+    fn fields(&self, id: Option<u64>) -> Fields {
+        let mut fields = Fields::new();
+        for (name, value) in self.scope(id).flat_map(|span| &span.fields) {
+            fields.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        fields
+    }
 }
 
 struct OpenSpan {
     metadata: &'static Metadata<'static>,
-    /// The recorder of the node that created it.
+    /// The recorder of the node that created it, unless it continues a caller's span.
     recorder: Option<Recorder>,
     /// Its `SpanStart` record, which is another node's if the span continues a caller's.
     start: Option<Stamp>,
-    /// Its fields and those of its parents on this node. Its events carry them.
+    /// Stays open at least as long as this span.
+    parent: Option<u64>,
     fields: Fields,
+    /// The fields that were set after the `SpanStart` was recorded.
+    late_fields: BTreeSet<String>,
     ref_count: usize,
 }
 
@@ -80,18 +112,18 @@ pub fn header(run: RunId, servers: u8) -> Header {
 }
 
 fn recorder() -> Option<Recorder> {
-    STATE.with_borrow(|state| state.source.clone())?()
+    STATE.try_with(|state| state.borrow().source.clone()).ok()??()
 }
 
-/// Returns the innermost span of this node. If a guard is held across an `await`, other nodes'
-/// spans are entered too.
-fn innermost_span(node: Node) -> Option<Id> {
-    STATE.with_borrow(|state| {
-        let belongs_to_node = |id: &&u64| {
-            let recorder = state.spans.get(id).and_then(|span| span.recorder.as_ref());
-            recorder.is_some_and(|recorder| recorder.node() == node)
-        };
-        state.entered_spans.iter().rev().find(belongs_to_node).map(|id| Id::from_u64(*id))
+/// Returns the innermost span of the running node. If a guard is held across an `await`, other
+/// nodes' spans are entered too. As in `tracing-subscriber`, entering a span again has no effect.
+fn innermost_span() -> Option<u64> {
+    let node = Some(recorder()?.node());
+    STATE.with_borrow(|State { entered_spans, .. }| {
+        let mut entries = entered_spans.iter().enumerate();
+        let innermost = entries
+            .rfind(|(index, entry)| entry.0 == node && !entered_spans[..*index].contains(entry));
+        innermost.map(|(_, (_, id))| *id)
     })
 }
 
@@ -99,16 +131,54 @@ fn with_span<T>(id: &Id, action: impl FnOnce(&mut OpenSpan) -> T) -> Option<T> {
     STATE.try_with(|state| state.borrow_mut().spans.get_mut(&id.into_u64()).map(action)).ok()?
 }
 
-/// Returns the first record of the current span.
-pub(crate) fn current_span() -> Option<Stamp> {
-    with_span(&innermost_span(recorder()?.node())?, |span| span.start)?
+/// What a request carries of the caller's span.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CallerSpan {
+    start: Option<Stamp>,
+    /// The fields whose values no `SpanStart` has, as JSON.
+    late_fields: Vec<(String, String)>,
+}
+
+/// Returns the current span, for a request.
+pub(crate) fn current_span() -> CallerSpan {
+    let id = innermost_span();
+    STATE.with_borrow(|state| {
+        let names = state.scope(id).flat_map(|span| &span.late_fields);
+        let value = |name| state.scope(id).find_map(|span| span.fields.get(name));
+        let late_fields = names.filter_map(|name| Some((name.clone(), value(name)?.to_string())));
+        CallerSpan { start: state.start(id), late_fields: late_fields.collect() }
+    })
 }
 
 /// Returns a span that stands for a caller's span on this node.
-pub(crate) fn continue_span(start: Option<Stamp>) -> Span {
-    let span = tracing::info_span!(parent: None, "caller");
-    span.id().and_then(|id| with_span(&id, |span| span.start = start));
+pub(crate) fn continue_span(CallerSpan { start, late_fields }: CallerSpan) -> Span {
+    // At this level, the `max_level` features of `tracing` do not remove it.
+    let span = tracing::error_span!(parent: None, "caller");
+    let fields =
+        late_fields.into_iter().filter_map(|(name, json)| Some((name, json.parse().ok()?)));
+    if let Some(id) = span.id() {
+        with_span(&id, |span| span.start = start);
+        add_late_fields(&id, fields.collect());
+    }
     span
+}
+
+fn add_late_fields(id: &Id, fields: Fields) {
+    with_span(id, |span| {
+        span.late_fields.extend(fields.keys().cloned());
+        span.fields.extend(fields);
+    });
+}
+
+/// Keeps a user's name for an event or a field apart from those that are reserved for the kit.
+fn unreserved(name: &str) -> String {
+    if name.starts_with("raftlab::") { format!("user::{name}") } else { name.to_owned() }
+}
+
+/// Returns the name that `name:` gave an event. The default is `event FILE:LINE`.
+fn explicit_name(metadata: &Metadata<'static>) -> Option<&'static str> {
+    let default = format!("event {}:{}", metadata.file()?, metadata.line()?);
+    Some(metadata.name()).filter(|name| *name != default)
 }
 
 struct RecordingSubscriber;
@@ -121,68 +191,67 @@ impl Subscriber for RecordingSubscriber {
 
     fn event(&self, event: &tracing::Event<'_>) {
         let Some(recorder) = recorder() else { return };
-        let parent = if event.is_contextual() {
-            innermost_span(recorder.node())
-        } else {
-            event.parent().cloned()
-        };
-        let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
-        let (span, parent_fields) = parent.unwrap_or_default();
-        let is_state = event.metadata().target() == STATE_TARGET;
-        let mut fields = if is_state { Fields::new() } else { parent_fields };
-        event.record(&mut FieldCollector(&mut fields));
-        let event = if is_state {
-            Event::Published { fields }
-        } else {
-            let name = fields.remove("message").and_then(|name| name.as_str().map(str::to_owned));
-            Event::Logged { name: name.unwrap_or_default(), fields, span }
-        };
-        recorder.record(event, None, None);
+        let metadata = event.metadata();
+        let is_state = metadata.target() == STATE_TARGET;
+        let mut collector = FieldCollector { expects_message: !is_state, ..Default::default() };
+        event.record(&mut collector);
+        if is_state {
+            recorder.record(Event::Published { fields: collector.fields }, None, None);
+            return;
+        }
+
+        let parent =
+            if event.is_contextual() { innermost_span() } else { event.parent().map(Id::into_u64) };
+        let (span, mut fields) =
+            STATE.with_borrow(|state| (state.start(parent), state.fields(parent)));
+        fields.extend(collector.fields);
+        if *metadata.level() != Level::INFO {
+            fields.insert(LEVEL_FIELD.to_owned(), metadata.level().as_str().into());
+        }
+        let name = collector.message.as_deref().or_else(|| explicit_name(metadata));
+        let name = unreserved(name.unwrap_or_default());
+        recorder.record(Event::Logged { name, fields, span }, None, None);
     }
 
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {
         let metadata = attributes.metadata();
-        let recorder = recorder();
-        let contextual_parent = || innermost_span(recorder.as_ref()?.node());
+        let mut collector = FieldCollector::default();
+        attributes.record(&mut collector);
+        let fields = collector.fields;
         let parent = if attributes.is_contextual() {
-            contextual_parent()
+            innermost_span().map(Id::from_u64)
         } else {
             attributes.parent().cloned()
         };
-        let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
-        let (parent, mut fields) = parent.unwrap_or_default();
-        let mut new_fields = Fields::new();
-        attributes.record(&mut FieldCollector(&mut new_fields));
-        fields.extend(new_fields.clone());
-        let start =
-            recorder.as_ref().filter(|_| metadata.target() != module_path!()).map(|recorder| {
-                let event = Event::SpanStart {
-                    name: metadata.name().to_owned(),
-                    fields: new_fields,
-                    parent,
-                };
-                recorder.record(event, None, None)
-            });
+        let parent = parent.map(|parent| self.clone_span(&parent).into_u64());
+
+        let recorder = recorder().filter(|_| metadata.target() != module_path!());
+        let start = recorder.as_ref().map(|recorder| {
+            let name = metadata.name().to_owned();
+            let parent = STATE.with_borrow(|state| state.start(parent));
+            recorder.record(Event::SpanStart { name, fields: fields.clone(), parent }, None, None)
+        });
+        let late_fields = BTreeSet::new();
+        let span =
+            OpenSpan { metadata, recorder, start, parent, fields, late_fields, ref_count: 1 };
         STATE.with_borrow_mut(|state| {
             state.last_id += 1;
-            state.spans.insert(
-                state.last_id,
-                OpenSpan { metadata, recorder, start, fields, ref_count: 1 },
-            );
+            state.spans.insert(state.last_id, span);
             Id::from_u64(state.last_id)
         })
     }
 
     fn record(&self, id: &Id, values: &Record<'_>) {
-        let mut fields = Fields::new();
-        values.record(&mut FieldCollector(&mut fields));
-        with_span(id, |span| span.fields.append(&mut fields));
+        let mut collector = FieldCollector::default();
+        values.record(&mut collector);
+        add_late_fields(id, collector.fields);
     }
 
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn enter(&self, id: &Id) {
-        let _ = STATE.try_with(|state| state.borrow_mut().entered_spans.push(id.into_u64()));
+        let entry = (recorder().map(|recorder| recorder.node()), id.into_u64());
+        let _ = STATE.try_with(|state| state.borrow_mut().entered_spans.push(entry));
     }
 
     fn exit(&self, id: &Id) {
@@ -190,13 +259,13 @@ impl Subscriber for RecordingSubscriber {
             let entered = &mut state.borrow_mut().entered_spans;
             entered
                 .iter()
-                .rposition(|other| *other == id.into_u64())
+                .rposition(|(_, other)| *other == id.into_u64())
                 .map(|index| entered.remove(index))
         });
     }
 
     fn current_span(&self) -> Current {
-        let id = recorder().and_then(|recorder| innermost_span(recorder.node()));
+        let id = innermost_span().map(Id::from_u64);
         let current =
             id.and_then(|id| with_span(&id, |span| Current::new(id.clone(), span.metadata)));
         current.unwrap_or_else(Current::none)
@@ -208,38 +277,88 @@ impl Subscriber for RecordingSubscriber {
     }
 
     fn try_close(&self, id: Id) -> bool {
-        let is_last = |span: &mut OpenSpan| {
-            span.ref_count -= 1;
-            span.ref_count == 0
-        };
-        if with_span(&id, is_last) != Some(true) {
-            return false;
+        let Some(mut span) = release(&id) else { return false };
+        loop {
+            if let OpenSpan { metadata, recorder: Some(recorder), start: Some(span), .. } = &span {
+                let event = Event::SpanEnd { name: metadata.name().to_owned(), span: *span };
+                recorder.record(event, None, None);
+            }
+            let Some(parent) = span.parent.and_then(|id| release(&Id::from_u64(id))) else {
+                return true;
+            };
+            span = parent;
         }
-        if let Some(OpenSpan { metadata, recorder: Some(recorder), start: Some(span), .. }) =
-            STATE.with_borrow_mut(|state| state.spans.remove(&id.into_u64()))
-            && metadata.target() != module_path!()
-        {
-            recorder.record(Event::SpanEnd { name: metadata.name().to_owned(), span }, None, None);
-        }
-        true
     }
 }
 
-/// Keeps numbers, booleans and strings as such, and formats all other values.
-struct FieldCollector<'a>(&'a mut Fields);
+/// Drops a reference to a span. Removes and returns the span if that was the last one.
+fn release(id: &Id) -> Option<OpenSpan> {
+    let remaining = with_span(id, |span| {
+        span.ref_count -= 1;
+        span.ref_count
+    });
+    (remaining? == 0).then(|| STATE.with_borrow_mut(|state| state.spans.remove(&id.into_u64())))?
+}
+
+/// Keeps booleans, strings and the numbers that JSON has as such, and formats all other values.
+#[derive(Default)]
+struct FieldCollector {
+    fields: Fields,
+    /// Whether the first field called `message` is an event's message. Any other is the user's.
+    expects_message: bool,
+    message: Option<String>,
+}
+
+impl FieldCollector {
+    fn insert(&mut self, field: &Field, value: impl Into<Value> + Display) {
+        if field.name() == "message" && std::mem::take(&mut self.expects_message) {
+            self.message = Some(value.to_string());
+        } else {
+            self.fields.insert(unreserved(field.name()), value.into());
+        }
+    }
+}
 
 macro_rules! keep_types {
     ($($method:ident: $type:ty),*) => { $(
         fn $method(&mut self, field: &Field, value: $type) {
-            self.0.insert(field.name().to_owned(), value.into());
+            self.insert(field, value);
         }
     )* };
 }
 
-impl Visit for FieldCollector<'_> {
-    keep_types!(record_u64: u64, record_i64: i64, record_f64: f64, record_bool: bool, record_str: &str);
+impl Visit for FieldCollector {
+    keep_types!(record_u64: u64, record_i64: i64, record_bool: bool, record_str: &str);
+
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        if value.is_finite() { self.insert(field, value) } else { self.record_debug(field, &value) }
+    }
+
+    fn record_i128(&mut self, field: &Field, value: i128) {
+        match Number::from_i128(value) {
+            Some(number) => self.insert(field, number),
+            None => self.record_debug(field, &value),
+        }
+    }
+
+    fn record_u128(&mut self, field: &Field, value: u128) {
+        match Number::from_u128(value) {
+            Some(number) => self.insert(field, number),
+            None => self.record_debug(field, &value),
+        }
+    }
+
+    fn record_error(&mut self, field: &Field, error: &(dyn Error + 'static)) {
+        self.insert(field, error.to_string());
+        let sources = successors(error.source(), |error| (*error).source());
+        let sources: Vec<String> = sources.map(ToString::to_string).collect();
+        if !sources.is_empty() {
+            let name = unreserved(&format!("{field}.sources"));
+            self.fields.entry(name).or_insert_with(|| format!("[{}]", sources.join(", ")).into());
+        }
+    }
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.record_str(field, &format!("{value:?}"));
+        self.insert(field, format!("{value:?}"));
     }
 }

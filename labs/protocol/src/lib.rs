@@ -28,5 +28,6 @@ pub use {events::STATE_TARGET, tracing};
 /// like `tracing::info!`: `publish!(balance, pending = queue.len())`.
 #[macro_export]
 macro_rules! publish {
-    ($($fields:tt)+) => { $crate::tracing::info!(target: $crate::STATE_TARGET, $($fields)+) };
+    // At this level, the `max_level` features of `tracing` do not remove it.
+    ($($fields:tt)+) => { $crate::tracing::error!(target: $crate::STATE_TARGET, $($fields)+) };
 }

@@ -1,13 +1,12 @@
 //! Handles `tracing::info!` and similar macros in students' code: each event becomes a printed
-//! line.
+//! line, with its level and its fields as `tracing-subscriber` formats them. Spans are disabled.
 //!
 //! Only events from students' own files are recorded. Events from library crates such as tarpc stay
 //! disabled and cost nothing.
 
-use std::fmt::{self, Write};
-use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 struct PrintSubscriber;
 
@@ -23,9 +22,10 @@ impl Subscriber for PrintSubscriber {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let mut text = EventText(event.metadata().level().to_string());
-        event.record(&mut text);
-        labrpc::print(format_args!("{}\n", text.0), true);
+        let mut fields = String::new();
+        // If a value fails to format itself, the line has the fields before it.
+        let _ = DefaultFields::new().format_fields(Writer::new(&mut fields), event);
+        labrpc::print(format_args!("{} {fields}\n", event.metadata().level()), true);
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -39,16 +39,4 @@ impl Subscriber for PrintSubscriber {
     fn enter(&self, _: &Id) {}
 
     fn exit(&self, _: &Id) {}
-}
-
-/// The level, the message and the other fields with their names.
-struct EventText(String);
-
-impl Visit for EventText {
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let name =
-            if field.name() == "message" { String::new() } else { format!("{}=", field.name()) };
-        // Writing to a string cannot fail.
-        let _ = write!(self.0, " {name}{value:?}");
-    }
 }

@@ -45,13 +45,18 @@ impl Trace {
 /// The fields of a `tracing` event or span: numbers, booleans and strings, by name.
 pub type Fields = std::collections::BTreeMap<String, serde_json::Value>;
 
-/// Formats fields as `commit=true txn=7`.
+/// The field that has the level of a `tracing` event, such as `WARN`. It is left out for `INFO`.
+pub const LEVEL_FIELD: &str = "raftlab::level";
+
+/// Formats fields as `commit=true txn=7`, followed by the level, such as `[WARN]`.
 pub fn format_fields(fields: &Fields) -> String {
     let format = |(name, value): (&String, &serde_json::Value)| match value.as_str() {
         Some(text) if !text.is_empty() => format!("{name}={text}"),
         _ => format!("{name}={value}"),
     };
-    fields.iter().map(format).collect::<Vec<_>>().join(" ")
+    let level = fields.get(LEVEL_FIELD).and_then(|level| Some(format!("[{}]", level.as_str()?)));
+    let others = fields.iter().filter(|(name, _)| *name != LEVEL_FIELD);
+    others.map(format).chain(level).collect::<Vec<_>>().join(" ")
 }
 
 /// The reason a run failed, as stated in its report.

@@ -25,7 +25,7 @@ mod record;
 pub mod text;
 
 pub use digest::state_digest;
-pub use event::{Action, EntryId, Event, Failed, Fields, Trace, format_fields};
+pub use event::{Action, EntryId, Event, Failed, Fields, LEVEL_FIELD, Trace, format_fields};
 pub use holding::{Holding, ShardStatus};
 pub use id::{Node, ParseNodeError, Stamp};
 pub use line::{Line, LineError, read_line, write_header, write_record};

@@ -2,8 +2,10 @@
 //! wake in the order in which they started waiting.
 
 use crate::world::current_node;
+use futures::FutureExt;
 use real::sync::Notify;
 use real::sync::watch as real_watch;
+use real::task::coop::{cooperative, unconstrained};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -26,7 +28,7 @@ pub struct Sender<T> {
 }
 
 /// The receiving half of the channel.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Receiver<T> {
     inner: real_watch::Receiver<T>,
     notifier: Arc<Notify>,
@@ -130,6 +132,24 @@ impl<T: Default> Default for Sender<T> {
     }
 }
 
+impl<T> Clone for Receiver<T> {
+    fn clone(&self) -> Self {
+        Receiver { inner: self.inner.clone(), notifier: self.notifier.clone() }
+    }
+}
+
+/// Runs one of tokio's waits, but lets `notifier` wake the task.
+async fn wait_in_order<T>(notifier: &Notify, wait: impl Future<Output = T>) -> T {
+    let mut wait = pin!(unconstrained(wait));
+    loop {
+        let notified = notifier.notified();
+        if let Some(result) = wait.as_mut().now_or_never() {
+            return result;
+        }
+        notified.await;
+    }
+}
+
 impl<T> Receiver<T> {
     /// Borrows the value without marking it as seen. It cannot be set while it is borrowed.
     pub fn borrow(&self) -> Ref<'_, T> {
@@ -172,16 +192,7 @@ impl<T> Receiver<T> {
         if current_node().is_none() {
             return self.inner.changed().await;
         }
-        loop {
-            let mut notified = pin!(self.notifier.notified());
-            notified.as_mut().enable();
-            if self.inner.borrow().has_changed() {
-                self.inner.mark_unchanged();
-                return Ok(());
-            }
-            self.inner.has_changed()?;
-            notified.await;
-        }
+        cooperative(wait_in_order(&self.notifier, self.inner.changed())).await
     }
 
     /// Waits until `predicate` returns true for the value, and marks it as seen. Cancel-safe.
@@ -191,21 +202,12 @@ impl<T> Receiver<T> {
     /// value.
     pub async fn wait_for(
         &mut self,
-        mut predicate: impl FnMut(&T) -> bool,
+        predicate: impl FnMut(&T) -> bool,
     ) -> Result<Ref<'_, T>, error::RecvError> {
         if current_node().is_none() {
             return self.inner.wait_for(predicate).await;
         }
-        let mut recv_error = None;
-        // A simulation has only one thread, so the value cannot change between this check and the
-        // `borrow` below.
-        while !predicate(&self.inner.borrow_and_update()) {
-            if let Some(recv_error) = recv_error {
-                return Err(recv_error);
-            }
-            recv_error = self.changed().await.err();
-        }
-        Ok(self.inner.borrow())
+        cooperative(wait_in_order(&self.notifier, self.inner.wait_for(predicate))).await
     }
 
     /// Returns whether both receivers belong to the same channel.

@@ -75,6 +75,6 @@ impl std::error::Error for JoinError {}
 
 impl From<JoinError> for io::Error {
     fn from(error: JoinError) -> io::Error {
-        io::Error::other(error.to_string())
+        io::Error::other(if error.is_panic() { "task panicked" } else { "task was cancelled" })
     }
 }

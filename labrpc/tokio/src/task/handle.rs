@@ -2,22 +2,24 @@
 //!
 //! Invariants: the future of a simulated task is dropped before its handle completes. If a task is
 //! dropped early because its node crashed, its handle reports that it was cancelled.
+//!
+//! Only one thread uses the locks. They make handles `Send` and `Sync`, as tokio's are.
 
 use super::JoinError;
 use crate::world::Node;
-use std::cell::{Cell, RefCell};
+use real::task::coop::poll_proceed;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
-use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
 
 /// Waits for a task. Dropping the handle detaches the task.
 pub struct JoinHandle<T>(Task<T>);
 
 enum Task<T> {
     Real(real::task::JoinHandle<T>),
-    Simulated(Rc<Slot<T>>),
+    Simulated(Arc<Slot<T>>),
 }
 
 /// Aborts a task without waiting for it.
@@ -27,51 +29,51 @@ pub struct AbortHandle(Abort);
 #[derive(Clone)]
 enum Abort {
     Real(real::task::AbortHandle),
-    Simulated(Rc<Control>),
+    Simulated(Arc<Mutex<Control>>),
 }
 
 /// The state shared by a simulated task and its handle.
 struct Slot<T> {
-    control: Rc<Control>,
-    result: RefCell<Option<Result<T, JoinError>>>,
-    joiner: RefCell<Option<Waker>>,
+    control: Arc<Mutex<Control>>,
+    result: Mutex<Option<Result<T, JoinError>>>,
 }
 
 #[derive(Default)]
 struct Control {
-    aborted: Cell<bool>,
-    finished: Cell<bool>,
+    aborted: bool,
+    finished: bool,
     /// Wakes the task; `None` until it has been polled.
-    task: RefCell<Option<Waker>>,
+    task: Option<Waker>,
+    joiner: Option<Waker>,
 }
 
-impl Control {
-    /// Cancels the task at its next poll. Has no effect if it has already finished.
-    fn abort(&self) {
-        self.aborted.set(true);
-        let waker = self.task.borrow_mut().take();
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Cancels the task at its next poll. Has no effect if it has already finished.
+fn abort(control: &Mutex<Control>) {
+    lock(control).aborted = true;
+    let waker = lock(control).task.take();
+    if let Some(waker) = waker {
+        waker.wake();
     }
 }
 
 impl<T> Slot<T> {
-    fn new() -> Rc<Slot<T>> {
-        Rc::new(Slot {
-            control: Rc::default(),
-            result: RefCell::new(None),
-            joiner: RefCell::new(None),
-        })
+    fn new() -> Arc<Slot<T>> {
+        Arc::new(Slot { control: Arc::default(), result: Mutex::new(None) })
     }
 
     fn finish(&self, result: Result<T, JoinError>) {
-        if self.control.finished.replace(true) {
+        let mut control = lock(&self.control);
+        if std::mem::replace(&mut control.finished, true) {
             return;
         }
-        self.control.task.borrow_mut().take();
-        *self.result.borrow_mut() = Some(result);
-        let joiner = self.joiner.borrow_mut().take();
+        control.task = None;
+        *lock(&self.result) = Some(result);
+        let joiner = control.joiner.take();
+        drop(control);
         if let Some(waker) = joiner {
             waker.wake();
         }
@@ -79,7 +81,7 @@ impl<T> Slot<T> {
 }
 
 /// Held by the task. If the task is dropped early, this notifies its handle.
-struct CancelGuard<T>(Rc<Slot<T>>);
+struct CancelGuard<T>(Arc<Slot<T>>);
 
 impl<T> Drop for CancelGuard<T> {
     fn drop(&mut self) {
@@ -88,8 +90,7 @@ impl<T> Drop for CancelGuard<T> {
 }
 
 /// Stores `waker`, unless the stored one wakes the same task.
-fn store(slot: &RefCell<Option<Waker>>, waker: &Waker) {
-    let mut slot = slot.borrow_mut();
+fn store(slot: &mut Option<Waker>, waker: &Waker) {
     if !slot.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
         *slot = Some(waker.clone());
     }
@@ -111,22 +112,22 @@ where
 }
 
 /// Returns the future's result, or an error as soon as it is aborted.
-async fn run<F: Future>(future: F, control: &Control) -> Result<F::Output, JoinError> {
+async fn run<F: Future>(future: F, control: &Mutex<Control>) -> Result<F::Output, JoinError> {
     let mut future = pin!(future);
     poll_fn(|cx| {
-        if control.aborted.get() {
+        if lock(control).aborted {
             return Poll::Ready(Err(JoinError::CANCELLED));
         }
-        store(&control.task, cx.waker());
+        store(&mut lock(control).task, cx.waker());
         future.as_mut().poll(cx).map(Ok)
     })
     .await
 }
 
-/// Returns the handle of a simulated task that has completed.
-pub(super) fn finished<T>(result: T) -> JoinHandle<T> {
+/// Returns the handle of a task that has already ended.
+pub(super) fn finished<T>(result: Result<T, JoinError>) -> JoinHandle<T> {
     let slot = Slot::new();
-    slot.finish(Ok(result));
+    slot.finish(result);
     JoinHandle(Task::Simulated(slot))
 }
 
@@ -140,7 +141,7 @@ impl<T> JoinHandle<T> {
     pub fn abort(&self) {
         match &self.0 {
             Task::Real(handle) => handle.abort(),
-            Task::Simulated(slot) => slot.control.abort(),
+            Task::Simulated(slot) => abort(&slot.control),
         }
     }
 
@@ -148,7 +149,7 @@ impl<T> JoinHandle<T> {
     pub fn is_finished(&self) -> bool {
         match &self.0 {
             Task::Real(handle) => handle.is_finished(),
-            Task::Simulated(slot) => slot.control.finished.get(),
+            Task::Simulated(slot) => lock(&slot.control).finished,
         }
     }
 
@@ -170,11 +171,13 @@ impl<T> Future for JoinHandle<T> {
         match &mut self.0 {
             Task::Real(handle) => Pin::new(handle).poll(cx).map_err(JoinError::real),
             Task::Simulated(slot) => {
-                if let Some(result) = slot.result.borrow_mut().take() {
+                let budget = ready!(poll_proceed(cx));
+                if let Some(result) = lock(&slot.result).take() {
+                    budget.made_progress();
                     return Poll::Ready(result);
                 }
-                assert!(!slot.control.finished.get(), "JoinHandle polled after completion");
-                store(&slot.joiner, cx.waker());
+                assert!(!lock(&slot.control).finished, "JoinHandle polled after completion");
+                store(&mut lock(&slot.control).joiner, cx.waker());
                 Poll::Pending
             }
         }
@@ -192,7 +195,7 @@ impl AbortHandle {
     pub fn abort(&self) {
         match &self.0 {
             Abort::Real(handle) => handle.abort(),
-            Abort::Simulated(control) => control.abort(),
+            Abort::Simulated(control) => abort(control),
         }
     }
 
@@ -200,7 +203,7 @@ impl AbortHandle {
     pub fn is_finished(&self) -> bool {
         match &self.0 {
             Abort::Real(handle) => handle.is_finished(),
-            Abort::Simulated(control) => control.finished.get(),
+            Abort::Simulated(control) => lock(control).finished,
         }
     }
 }

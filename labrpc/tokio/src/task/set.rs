@@ -1,22 +1,40 @@
 //! A set of tasks.
 
-use super::{AbortHandle, JoinError, JoinHandle, spawn, spawn_blocking};
+use super::{AbortHandle, JoinError, JoinHandle, handle, spawn, spawn_blocking, unconstrained};
 use futures::FutureExt;
-use futures::stream::{FuturesUnordered, StreamExt};
+use real::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::future::Future;
-use std::task::{Context, Poll};
+use std::future::{Future, poll_fn};
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
 
 /// Tasks whose results are returned in the order in which they complete. Dropping the set aborts
 /// the remaining tasks.
 pub struct JoinSet<T> {
-    tasks: FuturesUnordered<JoinHandle<T>>,
+    /// The tasks, numbered in the order in which they were spawned.
+    tasks: BTreeMap<u64, JoinHandle<T>>,
+    spawn_count: u64,
+    /// The numbers of the tasks that have ended, in that order.
+    ended: UnboundedReceiver<u64>,
+    ended_sender: UnboundedSender<u64>,
+}
+
+/// The waker of a task's handle, which is called once: when the task ends.
+struct EndWaker(u64, UnboundedSender<u64>);
+
+impl Wake for EndWaker {
+    fn wake(self: Arc<Self>) {
+        // The set may have been dropped.
+        let _ = self.1.send(self.0);
+    }
 }
 
 impl<T> JoinSet<T> {
     /// Creates an empty set.
     pub fn new() -> JoinSet<T> {
-        JoinSet { tasks: FuturesUnordered::new() }
+        let (ended_sender, ended) = unbounded_channel();
+        JoinSet { tasks: BTreeMap::new(), spawn_count: 0, ended, ended_sender }
     }
 
     /// Returns the number of tasks in the set: running ones, and completed ones whose result has
@@ -32,14 +50,16 @@ impl<T> JoinSet<T> {
 
     /// Aborts every task. They stay in the set until they are joined.
     pub fn abort_all(&mut self) {
-        for task in &self.tasks {
+        for task in self.tasks.values() {
             task.abort();
         }
     }
 
     /// Removes every task from the set without aborting it.
     pub fn detach_all(&mut self) {
-        self.tasks = FuturesUnordered::new();
+        self.tasks.clear();
+        // Their ends must not reach this set any more.
+        (self.ended_sender, self.ended) = unbounded_channel();
     }
 }
 
@@ -82,26 +102,42 @@ impl<T: 'static> JoinSet<T> {
         self.insert(spawn_blocking(work))
     }
 
-    fn insert(&mut self, task: JoinHandle<T>) -> AbortHandle {
-        let handle = task.abort_handle();
-        self.tasks.push(task);
-        handle
+    fn insert(&mut self, mut task: JoinHandle<T>) -> AbortHandle {
+        let abort_handle = task.abort_handle();
+        self.spawn_count += 1;
+        let waker = Waker::from(Arc::new(EndWaker(self.spawn_count, self.ended_sender.clone())));
+        let mut cx = Context::from_waker(&waker);
+        if let Poll::Ready(result) = unconstrained(&mut task).poll_unpin(&mut cx) {
+            task = handle::finished(result);
+            waker.wake();
+        }
+        self.tasks.insert(self.spawn_count, task);
+        abort_handle
+    }
+
+    /// Removes a task that has ended, and returns its result.
+    fn remove(&mut self, number: u64) -> Option<Result<T, JoinError>> {
+        unconstrained(self.tasks.remove(&number)?).now_or_never()
     }
 
     /// Returns the result of the next task that completes, or `None` if the set is empty.
     /// Cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
-        self.tasks.next().await
+        poll_fn(|cx| self.poll_join_next(cx)).await
     }
 
     /// Returns the result of a completed task, or `None` if there is none yet.
     pub fn try_join_next(&mut self) -> Option<Result<T, JoinError>> {
-        self.tasks.next().now_or_never().flatten()
+        let number = self.ended.try_recv().ok()?;
+        self.remove(number)
     }
 
     /// Works like [`JoinSet::join_next`], for manually implemented futures.
     pub fn poll_join_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, JoinError>>> {
-        self.tasks.poll_next_unpin(cx)
+        if self.is_empty() {
+            return Poll::Ready(None);
+        }
+        self.ended.poll_recv(cx).map(|number| self.remove(number?))
     }
 
     /// Aborts every task, and waits until all of them have finished.
@@ -152,9 +188,15 @@ where
 {
     fn from_iter<I: IntoIterator<Item = F>>(tasks: I) -> Self {
         let mut set = JoinSet::new();
-        for task in tasks {
-            set.spawn(task);
-        }
+        set.extend(tasks);
         set
+    }
+}
+
+impl<T: 'static, F: Future<Output = T> + 'static> Extend<F> for JoinSet<T> {
+    fn extend<I: IntoIterator<Item = F>>(&mut self, tasks: I) {
+        for task in tasks {
+            self.spawn(task);
+        }
     }
 }

@@ -3,13 +3,15 @@
 use std::fmt;
 use std::io;
 
+pub use real::time::error::Error;
+
 /// The deadline expired.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Elapsed(pub(super) ());
 
 impl fmt::Display for Elapsed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("deadline has elapsed")
+        f.pad("deadline has elapsed")
     }
 }
 

@@ -3,6 +3,7 @@
 //! Invariants: within one run or process, instants compare and subtract consistently with the
 //! clock. Nothing prints the reading of a real clock.
 
+use super::FAR_FUTURE;
 use crate::world::current_node;
 use std::cell::OnceCell;
 use std::fmt;
@@ -13,9 +14,6 @@ use std::time::Duration;
 /// The instant at which a run starts, or at which a real process first reads the clock. It is far
 /// from zero, so that code can subtract from it.
 const START_OFFSET: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
-
-/// Represents "never", as in tokio.
-const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
 /// A point in time: virtual in a simulation, otherwise the reading of the monotonic clock. In a
 /// simulation, it is displayed as the time since the start of the run.
@@ -59,11 +57,6 @@ impl Instant {
         }
     }
 
-    /// Returns an instant some decades from now, for deadlines that cannot be represented.
-    pub(super) fn far_future() -> Instant {
-        Instant::now() + FAR_FUTURE
-    }
-
     /// Returns the time since the start of the run, or zero for an earlier instant.
     pub(super) fn since_start(self) -> Duration {
         self.0.saturating_sub(START_OFFSET)
@@ -72,7 +65,7 @@ impl Instant {
     /// Converts this instant to a real tokio instant. Anything before the process's first clock
     /// reading maps to an instant in the past.
     pub(super) fn into_real(self) -> real::time::Instant {
-        real::time::Instant::from_std(start_instant() + self.since_start())
+        real::time::Instant::from_std(start_instant() + self.since_start().min(FAR_FUTURE))
     }
 
     /// Converts from a `std::time::Instant`.
@@ -118,7 +111,8 @@ impl Instant {
 
     /// Adds a duration. Returns `None` if the result cannot be represented.
     pub fn checked_add(&self, duration: Duration) -> Option<Instant> {
-        self.0.checked_add(duration).map(Instant)
+        // The system's instants have signed seconds.
+        self.0.checked_add(duration).filter(|sum| i64::try_from(sum.as_secs()).is_ok()).map(Instant)
     }
 
     /// Subtracts a duration. Returns `None` if the result cannot be represented.

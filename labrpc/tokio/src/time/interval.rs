@@ -1,6 +1,6 @@
 //! Periodic ticks.
 
-use super::{Duration, Instant, MissedTickBehavior, Sleep, sleep_until};
+use super::{Duration, FAR_FUTURE, Instant, MissedTickBehavior, Sleep, sleep_until};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -26,7 +26,7 @@ pub fn interval_at(start: Instant, period: Duration) -> Interval {
     assert!(period > Duration::ZERO, "`period` must be non-zero.");
     Interval {
         delay: Box::pin(sleep_until(start)),
-        period,
+        period: period.min(FAR_FUTURE),
         behavior: MissedTickBehavior::default(),
     }
 }
@@ -53,7 +53,7 @@ impl Interval {
         let next = if now - due > MAX_TICK_DELAY {
             next_after_missed_tick(self.behavior, due, now, self.period)
         } else {
-            add_or_far_future(due, self.period)
+            due + self.period
         };
         self.delay.as_mut().reset(next);
         Poll::Ready(due)
@@ -71,7 +71,7 @@ impl Interval {
 
     /// Schedules the next tick for `after` from now.
     pub fn reset_after(&mut self, after: Duration) {
-        self.reset_at(add_or_far_future(Instant::now(), after));
+        self.reset_at(Instant::now() + after.min(FAR_FUTURE));
     }
 
     /// Schedules the next tick at `deadline`.
@@ -95,10 +95,6 @@ impl Interval {
     }
 }
 
-fn add_or_far_future(instant: Instant, duration: Duration) -> Instant {
-    instant.checked_add(duration).unwrap_or_else(Instant::far_future)
-}
-
 fn next_after_missed_tick(
     behavior: MissedTickBehavior,
     due: Instant,
@@ -106,16 +102,12 @@ fn next_after_missed_tick(
     period: Duration,
 ) -> Instant {
     match behavior {
-        MissedTickBehavior::Burst => add_or_far_future(due, period),
-        MissedTickBehavior::Delay => add_or_far_future(now, period),
+        MissedTickBehavior::Burst => due + period,
+        MissedTickBehavior::Delay => now + period,
         MissedTickBehavior::Skip => {
-            // The remainder is less than the period, so it fits in a u64 unless the period is
-            // longer than five centuries.
+            // The remainder is less than the period, so it fits in a u64.
             let nanos_into_period = (now - due).as_nanos() % period.as_nanos();
-            add_or_far_future(
-                now,
-                period - Duration::from_nanos(u64::try_from(nanos_into_period).unwrap_or(u64::MAX)),
-            )
+            now + (period - Duration::from_nanos(nanos_into_period as u64))
         }
     }
 }

@@ -2,14 +2,16 @@
 //!
 //! A simulated sleep sets its timer when it is first polled.
 
-use super::{Duration, Instant};
-use crate::world::{LocalBoxFuture, current_node};
+use super::{Duration, FAR_FUTURE, Instant};
+use crate::world::{Alarm, current_node};
 use pin_project_lite::pin_project;
 use real::task::coop::poll_proceed;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker, ready};
 
 /// Completes after `duration`: exactly in virtual time, and rounded up to a millisecond in real
 /// time.
@@ -18,7 +20,7 @@ use std::task::{Context, Poll, ready};
 /// Panics on a real system outside a runtime.
 #[track_caller]
 pub fn sleep(duration: Duration) -> Sleep {
-    sleep_until(Instant::now().checked_add(duration).unwrap_or_else(Instant::far_future))
+    sleep_until(Instant::now() + duration.min(FAR_FUTURE))
 }
 
 /// Completes at `deadline`.
@@ -28,7 +30,7 @@ pub fn sleep(duration: Duration) -> Sleep {
 #[track_caller]
 pub fn sleep_until(deadline: Instant) -> Sleep {
     let timer = match current_node() {
-        Some(_) => Timer::Simulated { wait: None, elapsed: false },
+        Some(_) => Timer::Simulated { alarm: None },
         None => Timer::Real { sleep: real::time::sleep_until(deadline.into_real()) },
     };
     Sleep { deadline, timer }
@@ -49,7 +51,7 @@ pin_project! {
     #[project = TimerProjection]
     enum Timer {
         Real { #[pin] sleep: real::time::Sleep },
-        Simulated { wait: Option<LocalBoxFuture<'static, ()>>, elapsed: bool },
+        Simulated { alarm: Option<Arc<Alarm>> },
     }
 }
 
@@ -61,10 +63,7 @@ impl Sleep {
 
     /// Returns whether the deadline has passed.
     pub fn is_elapsed(&self) -> bool {
-        match &self.timer {
-            Timer::Real { sleep } => sleep.is_elapsed(),
-            Timer::Simulated { elapsed, .. } => *elapsed || Instant::now() >= self.deadline,
-        }
+        Instant::now() >= self.deadline
     }
 
     /// Sets a new deadline. A sleep that has already completed can then be awaited again.
@@ -73,9 +72,37 @@ impl Sleep {
         *this.deadline = deadline;
         match this.timer.project() {
             TimerProjection::Real { sleep } => sleep.reset(deadline.into_real()),
-            TimerProjection::Simulated { wait, elapsed } => (*wait, *elapsed) = (None, false),
+            TimerProjection::Simulated { alarm } => {
+                // The task that is waiting does not know that it would have to poll again.
+                if let Some(waker) = alarm.take().and_then(|alarm| alarm.waker.take())
+                    && (current_node().is_none() || poll_alarm(alarm, deadline, &waker).is_ready())
+                {
+                    waker.wake();
+                }
+            }
         }
     }
+}
+
+/// Sets the alarm if there is none yet, and waits for it.
+fn poll_alarm(alarm: &mut Option<Arc<Alarm>>, deadline: Instant, waker: &Waker) -> Poll<()> {
+    let alarm = match alarm {
+        Some(alarm) => alarm,
+        None => {
+            let node = current_node().expect("a simulated sleep is polled by its node's tasks");
+            if deadline.since_start() <= node.now() {
+                return Poll::Ready(());
+            }
+            let alarm = alarm.insert(Arc::default());
+            node.set_alarm(deadline.since_start(), Arc::downgrade(alarm));
+            alarm
+        }
+    };
+    if alarm.has_rung.load(Ordering::Relaxed) {
+        return Poll::Ready(());
+    }
+    alarm.waker.register(waker);
+    Poll::Pending
 }
 
 impl Future for Sleep {
@@ -85,21 +112,11 @@ impl Future for Sleep {
         let this = self.project();
         match this.timer.project() {
             TimerProjection::Real { sleep } => sleep.poll(cx),
-            TimerProjection::Simulated { wait, elapsed } => {
+            TimerProjection::Simulated { alarm } => {
                 // Like every tokio future, yield to other tasks once the cooperative budget is
                 // exhausted.
                 let budget = ready!(poll_proceed(cx));
-                if *elapsed {
-                    budget.made_progress();
-                    return Poll::Ready(());
-                }
-                let start_timer = || {
-                    let node =
-                        current_node().expect("a simulated sleep is polled by its node's tasks");
-                    node.sleep_until(this.deadline.since_start())
-                };
-                ready!(wait.get_or_insert_with(start_timer).as_mut().poll(cx));
-                (*wait, *elapsed) = (None, true);
+                ready!(poll_alarm(alarm, *this.deadline, cx.waker()));
                 budget.made_progress();
                 Poll::Ready(())
             }

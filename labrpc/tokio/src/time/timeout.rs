@@ -3,7 +3,7 @@
 //! Each poll checks the future first and then the clock, so a completed future never times out.
 
 use super::error::Elapsed;
-use super::{Duration, Instant, Sleep, sleep_until};
+use super::{Duration, Instant, Sleep, sleep, sleep_until};
 use pin_project_lite::pin_project;
 use real::task::coop::{has_budget_remaining, unconstrained};
 use std::future::{Future, IntoFuture};
@@ -17,7 +17,7 @@ use std::task::{Context, Poll};
 /// Panics on a real system outside a runtime.
 #[track_caller]
 pub fn timeout<F: IntoFuture>(duration: Duration, future: F) -> Timeout<F::IntoFuture> {
-    timeout_at(Instant::now().checked_add(duration).unwrap_or_else(Instant::far_future), future)
+    Timeout { value: future.into_future(), delay: sleep(duration) }
 }
 
 /// Returns the future's result, or [`Elapsed`] at `deadline`.

@@ -5,7 +5,5 @@ use labrpc_sim::Sim;
 
 /// Returns the recorder of the node whose code is running, or else the test's.
 pub(crate) fn current_recorder(sim: &Sim) -> Recorder {
-    labrpc_sim::current_turn()
-        .and_then(|(node, _)| sim.recorder(node))
-        .unwrap_or_else(|| sim.controller())
+    sim.current_recorder()
 }
