@@ -129,7 +129,7 @@ fn results_that_are_ready_use_up_the_budget() {
         assert!(handles.into_iter().all(|handle| handle.now_or_never().is_some()));
         assert!(!has_budget_remaining() && receiver.wait_for(|()| true).now_or_never().is_none());
         assert!((0..255).all(|next| set.try_join_next().and_then(Result::ok) == Some(next)));
-        assert!(set.join_next().now_or_never().is_none(), "unlike `try_join_next`, it needs budget");
+        assert!(set.join_next().now_or_never().is_none(), "only this one needs budget");
     });
 }
 
@@ -170,19 +170,9 @@ fn a_set_returns_results_in_completion_order() {
         let endless_task = set.spawn_local(pending());
         assert_eq!(set.len(), 4);
         assert!(set.try_join_next().is_none());
-        assert_eq!(
-            poll_fn(|cx| set.poll_join_next(cx)).await.expect("the set is not empty").expect("the task completes"),
-            1
-        );
+        assert!(matches!(poll_fn(|cx| set.poll_join_next(cx)).await, Some(Ok(1))));
         sleep(ms(5)).await;
-        assert_eq!(
-            set.try_join_next().expect("the set is not empty").expect("the task completes"),
-            2
-        );
-        assert_eq!(
-            set.try_join_next().expect("the set is not empty").expect("the task completes"),
-            3
-        );
+        assert!(matches!([set.try_join_next(), set.try_join_next()], [Some(Ok(2)), Some(Ok(3))]));
         assert!(set.try_join_next().is_none());
         assert_eq!(set.len(), 1);
         set.shutdown().await;
