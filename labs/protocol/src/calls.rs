@@ -152,7 +152,7 @@ where
         let service = self.service.clone();
         let recorder = self.recorder.clone();
         Box::pin(async move {
-            let (request, span, timeout): (S::Req, Option<Stamp>, Timeout) =
+            let (request, span, timeout): (S::Req, events::CallerSpan, Timeout) =
                 decode(&packet.body).map_err(invalid_data_error)?;
             let from = packet.from;
             let method = method_name(&request);
