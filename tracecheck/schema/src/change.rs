@@ -5,7 +5,7 @@
 
 use crate::{Event, Fields, Server};
 
-const NAME: &str = "change done";
+const NAME: &str = "raftlab::change done";
 
 impl Event {
     /// Creates the event for a server that reports the change to this configuration as done.

@@ -1,7 +1,6 @@
 //! The simulated cluster of one run, as its test controls it.
 
 use crate::linearizability::{History, Model};
-use crate::recorder::current_recorder;
 use adversary::{Adversary, FaultModel, Target};
 use labrpc::schema::{self, Event, Fields, Server};
 use labrpc::{Handler, Wire};
@@ -176,7 +175,7 @@ impl Cluster {
     /// respect to `model`.
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
-        let history = History::new(model, Rc::new(move || current_recorder(&sim)));
+        let history = History::new(model, Rc::new(move || sim.current_recorder()));
         let judged_history = history.clone();
         self.histories.borrow_mut().push(Box::new(move || judged_history.judge()));
         history

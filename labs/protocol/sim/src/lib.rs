@@ -7,7 +7,6 @@
 
 mod cluster;
 mod linearizability;
-mod recorder;
 mod test;
 mod verdicts;
 

@@ -1,7 +1,6 @@
 //! Runs tests in the labs' harness.
 
 use crate::cluster::{Cluster, Histories, Layout};
-use crate::recorder::current_recorder;
 use crate::verdicts::{self, LINEARIZABILITY};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
@@ -159,7 +158,7 @@ fn run(seed: u64) -> Run {
     };
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
-    let recorder = move || world.borrow().as_ref().map(current_recorder);
+    let recorder = move || world.borrow().as_ref().map(Sim::current_recorder);
     let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
     verdicts::add(&mut run, &suite.rules, &histories);
     run
