@@ -35,9 +35,13 @@ pub fn explain_violation_with<'a>(
     };
     push_paragraph(v.rule.id, &v.sentence);
     push_paragraph("  rule:    ", v.rule.sentence);
-    push_paragraph("  source:  ", v.rule.source);
+    // A project's rule has no source, and what it adds is a hint about the rule itself.
+    let is_custom = v.rule.source.is_empty();
+    if !is_custom {
+        push_paragraph("  source:  ", v.rule.source);
+    }
     if let Some(expected) = &v.expected {
-        push_paragraph("  expected:", expected);
+        push_paragraph(if is_custom { "  hint:    " } else { "  expected:" }, expected);
     }
     let witnesses: Vec<&Record> =
         v.witnesses.iter().filter_map(|witness| records(witness.at)).collect();

@@ -1,7 +1,8 @@
 //! Judges a trace that is in memory as text.
 
+use crate::Verdicts;
+use crate::cli::checker::Checker;
 use crate::read::{ReadError, Reader};
-use crate::{Offline, Verdicts};
 use tracecheck_schema::Header;
 
 /// Judges a complete in-memory trace in JSON Lines format.
@@ -12,13 +13,15 @@ use tracecheck_schema::Header;
 /// truncated.
 pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
-    let mut offline_judge = Offline::new(&header);
+    let mut checker = Checker::new(&header, "FILE", false);
     while let Some(next) = reader.next_record() {
         match next {
-            Ok((line, record)) => offline_judge.push(line, record),
-            Err(error) if error.is_cut() => return Ok((header, offline_judge.finish(true).0)),
+            Ok((line, record)) => checker.push(line, record),
+            Err(error) if error.is_cut() => {
+                return Ok((header, checker.finish(true, &[]).verdicts));
+            }
             Err(error) => return Err(error),
         }
     }
-    Ok((header, offline_judge.finish(false).0))
+    Ok((header, checker.finish(false, &[]).verdicts))
 }

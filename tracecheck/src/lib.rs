@@ -13,9 +13,12 @@
 
 mod deprecated;
 mod explain;
+mod faults;
 mod judge_text;
 mod phrase;
 
+#[doc(hidden)]
+pub mod cli;
 pub mod columns;
 pub mod linear;
 pub mod otlp;
@@ -27,6 +30,7 @@ pub mod view;
 
 pub use columns::{ColumnOptions, columns};
 pub use explain::{explain_violation, explain_violation_with};
+pub use faults::describe_faults;
 pub use judge_text::judge_text;
 pub use phrase::phrase;
 pub use tracecheck_judge::wording::escape_control;

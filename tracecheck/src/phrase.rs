@@ -1,6 +1,7 @@
 //! A short phrase for each event, for tables and columns.
 
 use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
+use tracecheck_rules::recorded;
 use tracecheck_schema::{
     EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
     format_fields,
@@ -128,6 +129,11 @@ fn protocol_phrase(event: &Event) -> Option<String> {
     };
     Some(match event {
         Event::NodeStart {} => "starts".to_owned(),
+        Event::Logged { name, .. } if name == recorded::RULES => "states the rules".to_owned(),
+        Event::Logged { name, .. } if name == recorded::SETTLED => "the test ends".to_owned(),
+        Event::Logged { name, fields, .. } if name == recorded::GONE => {
+            format!("✗ {} is gone for good", fields.get("server")?.as_str()?)
+        }
         Event::Logged { name, fields, .. } => {
             format!("{name} {}", format_fields(fields)).trim().to_owned()
         }

@@ -10,6 +10,7 @@ mod linear;
 mod merge;
 mod order;
 mod otlp;
+mod project;
 mod rules;
 mod schema;
 mod script;

@@ -58,8 +58,9 @@ fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Opti
 /// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so
 /// this searches the source code.
 fn check_tracecheck_command(words: &[&str]) -> Option<String> {
-    let folder = root().join("tracecheck/src/bin/tracecheck");
-    let sources = std::fs::read_dir(folder).expect("the program has sources").flatten();
+    let folders = ["tracecheck/src/bin/tracecheck", "tracecheck/src/cli"];
+    let read = |folder| std::fs::read_dir(root().join(folder)).expect("the program has sources");
+    let sources = folders.into_iter().flat_map(read).flatten();
     let texts: Vec<String> = sources
         .map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8"))
         .collect();

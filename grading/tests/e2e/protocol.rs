@@ -76,10 +76,10 @@ const MISTAKES: [Mistake; 11] = [
     // The mistake that the chapter plants.
     mistake((GOSSIP, CODE_FILE), ("while client.submit", "if client.submit"),
         &["never recorded \"Delivered\"", "delivery:", "cargo labs replay gossip_01_faults"]),
-    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "eventually_everywhere(\"Acepted\","),
-        &["nothing in the run triggered it. It needs an event \"Acepted\""]),
-    mistake((GOSSIP, TESTS_FILE), ("&[\"value\"]", "&[\"valu\"]"), &["undecided", "has no field `valu`"]),
-    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "at_most_once("),
+    mistake((GOSSIP, CODE_FILE), ("eventually_everywhere(\"Accepted\",", "eventually_everywhere(\"Acepted\","),
+        &["nothing in the run triggered it. It needs an event \"Acepted\"", "Did you mean \"Accepted\"?"]),
+    mistake((GOSSIP, CODE_FILE), ("&[\"value\"]", "&[\"valu\"]"), &["undecided", "has no field `valu`"]),
+    mistake((GOSSIP, CODE_FILE), ("eventually_everywhere(\"Accepted\",", "at_most_once("),
         &["recorded \"Delivered\" for value=1, although", "had done so before"]),
     mistake((GOSSIP, CODE_FILE), ("info!(value, \"Delivered\");", "println!(\"red \\x1b[31m\"); info!(\"<b>\\x1b[2J\");"),
         &["prints: red", "\\u{1b}[2J"]),
@@ -161,7 +161,8 @@ impl Project {
         fs::write(&path, correct_source).expect("the file is writable");
     }
 
-    /// Runs the broadcast over TCP, with a server that is killed and one that starts late.
+    /// Runs the broadcast over TCP, with a server that is killed and two that start late, and checks
+    /// the run.
     fn check_processes(&self) {
         let addresses = free_addresses(3).expect("there are free ports");
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
@@ -176,11 +177,19 @@ impl Project {
         let first = start("s1");
         start("c1").wait_for_exit();
         drop(first);
+        let check = || {
+            let output = Command::new(&program).arg("check").arg(&data).output();
+            let output = output.expect("the program starts");
+            println!("{}", String::from_utf8_lossy(&output.stdout));
+            output.status.code()
+        };
+        assert_eq!(check(), Some(3), "s2 and s3 have not delivered yet");
         let servers = ["s1", "s2", "s3"].map(start);
         testkit::wait_until("all servers deliver", || {
             ["s1-2.jsonl", "s2-1.jsonl", "s3-1.jsonl"].into_iter().all(has_delivered)
         });
         drop(servers);
+        assert_eq!(check(), Some(0));
         let mut spans = tracecheck::otlp::Spans::default();
         for record in ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file)))
         {

@@ -120,7 +120,7 @@ raftlab-types:
 tracecheck-schema: raftlab-types
 tracecheck-judge: raftlab-types tracecheck-schema
 tracecheck-rules: tracecheck-judge tracecheck-schema
-tracecheck: tracecheck-judge tracecheck-schema raftlab-table
+tracecheck: tracecheck-judge tracecheck-rules tracecheck-schema raftlab-table
 labrpc: raftlab-tokio tracecheck-schema
 labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
 labrpc-interpose:
@@ -141,8 +141,8 @@ raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-sch
 raftlab-lesson: chaos raft raftlab-kvserver
 raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
 adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
-protocol: labrpc raftlab-tokio tracecheck-rules
-protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
+protocol: labrpc raftlab-tokio tracecheck tracecheck-rules
+protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck tracecheck-rules
 monitors: labrpc raftlab-types scenario tracecheck-judge
 raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
 raft-explore: labrpc raft raft-tables raftlab-types scenario

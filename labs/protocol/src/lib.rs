@@ -18,8 +18,10 @@ pub use events::{header, install_subscriber, record_with};
 pub use labrpc::context;
 pub use labrpc::schema::{Node as NodeId, Server};
 pub use node::Node;
-pub use program::main;
-pub use tracecheck_rules::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
+pub use program::{main, main_with_rules};
+pub use tracecheck_rules::{
+    Event, FINAL_WINDOW, Pattern, Rule, RuleBuilder, Trace, Violation, event,
+};
 
 #[doc(hidden)]
 pub use {events::STATE_TARGET, tracing};

@@ -12,9 +12,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
+use tracecheck_rules::Rule;
+use tracecheck_rules::recorded::rules_event;
 
 const USAGE: &str = "Pass the node, a directory for data and traces, and the addresses of all \
-                     servers, for example: s1 data localhost:7001 localhost:7002 localhost:7003";
+                     servers, for example: s1 data localhost:7001 localhost:7002 localhost:7003. \
+                     To check a run, pass: check data";
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -37,17 +40,32 @@ enum Error {
     Start(#[from] io::Error),
 }
 
+/// Like [`main_with_rules`], but without rules. The verdict on its traces is then unknown.
+pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
+    main_with_rules(server, Vec::new(), client)
+}
+
 /// The `main` of a program that runs one node: `PROGRAM NODE DIRECTORY ADDRESS…`, with the
 /// addresses of s1, s2 and so on.
 ///
 /// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns.
-/// Each start writes a trace file to the directory. Connections are neither encrypted nor
-/// authenticated.
-pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
-    install_subscriber();
+/// Each start writes a trace file to the directory, which carries the rules. Connections are neither
+/// encrypted nor authenticated.
+///
+/// `PROGRAM check DIRECTORY` judges these files like `tracecheck check --merge`, but also by the
+/// rules that are functions.
+pub fn main_with_rules(
+    server: fn(Node),
+    rules: Vec<Rule>,
+    client: impl AsyncFnOnce(Node),
+) -> ExitCode {
     let arguments: Vec<String> =
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    let Err(error) = run(&arguments, server, client) else { return ExitCode::SUCCESS };
+    if arguments.first().is_some_and(|command| command == "check") {
+        return tracecheck::cli::check::main(rules);
+    }
+    install_subscriber();
+    let Err(error) = run(&arguments, server, &rules, client) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
     ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) {
         2
@@ -59,6 +77,7 @@ pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
 fn run(
     arguments: &[String],
     server: fn(Node),
+    rules: &[Rule],
     client: impl AsyncFnOnce(Node),
 ) -> Result<(), Error> {
     let [id, directory, addresses @ ..] = arguments else { return Err(Error::Usage) };
@@ -77,6 +96,7 @@ fn run(
     let lines = File::create(&path).and_then(|file| JsonLines::new(file, &header));
     let lines = lines.map_err(|error| Error::Trace(path.clone(), error))?;
     let recorder = Recorder::new(Rc::new(TraceFile { lines, path }), id, disk.incarnation());
+    recorder.record(rules_event(rules), None, None);
     let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
     let run_node = async {
         let network = TcpNetwork::start(id, addresses).await?;

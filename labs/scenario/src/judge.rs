@@ -212,7 +212,9 @@ fn from_misuse(node: Node, t_ns: u64, misuse: Misuse, location: Option<&str>) ->
 fn from_violation(violation: &Violation) -> Failure {
     let rule = violation.rule;
     let mut lines = vec![("happened", violation.sentence.clone())];
-    lines.extend(violation.expected.clone().map(|expected| ("should", expected)));
+    // What a project's rule adds is a hint about the rule itself.
+    let label = if rule.source.is_empty() { "hint" } else { "should" };
+    lines.extend(violation.expected.clone().map(|expected| (label, expected)));
     let source =
         if rule.source.is_empty() { String::new() } else { format!(" ({})", section(rule.source)) };
     lines.push(("rule", format!("{}{source}: {}", rule.id, rule.sentence)));

@@ -70,6 +70,7 @@ pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};
+pub use panics::catch_panic;
 pub use platform::{PlatformLimits, platform_limits};
 pub use process::{RequestHandler, connect};
 pub use renamed::current_name;

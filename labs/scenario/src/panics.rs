@@ -41,6 +41,12 @@ pub(crate) fn install_hook() {
 /// The message of a panic, with its location.
 pub(crate) struct Panic(pub(crate) String);
 
+/// Runs a user's code after the simulation has ended. Returns the message and the location of its
+/// panic, which would otherwise be reported as the kit's.
+pub fn catch_panic<T>(action: impl FnOnce() -> T) -> Result<T, String> {
+    catch(action).map_err(|Panic(message)| message)
+}
+
 /// Runs `action`, and catches its panic.
 pub(crate) fn catch<T>(action: impl FnOnce() -> T) -> Result<T, Panic> {
     panic::catch_unwind(panic::AssertUnwindSafe(action)).map_err(|payload| {

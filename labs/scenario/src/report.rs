@@ -60,6 +60,12 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
     out.push('\n');
+    if !events.is_empty()
+        && let Some(faults) =
+            tracecheck::describe_faults(&run.records, failure.witnesses().unwrap_or_default())
+    {
+        append_row(&mut out, "faults", &faults);
+    }
     let print_count = event_table::print_positions(&run.records).count();
     if print_count > event_table::MAX_PRINTS {
         let text = format!(

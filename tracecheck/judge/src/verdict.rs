@@ -70,6 +70,11 @@ impl Verdicts {
         self.0.push((rule, verdict));
     }
 
+    /// Removes the verdicts that `keep` rejects.
+    pub fn retain(&mut self, mut keep: impl FnMut(&RuleInfo, &Verdict) -> bool) {
+        self.0.retain(|(info, verdict)| keep(info, verdict));
+    }
+
     /// Iterates over the judged rules and their verdicts, in catalogue order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static RuleInfo, &Verdict)> {
         self.0.iter().map(|(info, verdict)| (*info, verdict))

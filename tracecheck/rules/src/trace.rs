@@ -1,11 +1,27 @@
 //! A run as rules see it: the `tracing` events, and their happened-before order.
 
+use crate::recorded::{GONE, SETTLED};
+use crate::spelling::{similar, suggest};
+use crate::values;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::collections::BTreeMap;
-use tracecheck_judge::Witness;
-use tracecheck_judge::order::Order;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tracecheck_judge::order::{Order, StampError};
+use tracecheck_judge::wording::escape_control;
+use tracecheck_judge::{RuleInfo, Verdict, Witness};
 use tracecheck_schema::{self as schema, Fields, Node, Record, Server, Stamp};
+
+/// The end of a simulated run, in which events no longer require others to follow. It is long
+/// enough for a call to time out.
+pub const FINAL_WINDOW: Duration = Duration::from_secs(6);
+
+/// Events whose names have this prefix are the kit's.
+const KIT_PREFIX: &str = "raftlab::";
+pub(crate) const RECORDING_NODE: &str = "raftlab::node";
+pub(crate) const NODE_FIELDS: [&str; 2] = ["node", RECORDING_NODE];
 
 /// A `tracing` event.
 #[derive(Clone, Debug)]
@@ -17,28 +33,52 @@ pub struct Event {
     /// Its own fields, those of the spans around it, and `node`. The innermost of a name wins.
     pub fields: Fields,
     pub(crate) at: Stamp,
+    /// Its index in the records.
+    pub(crate) position: usize,
 }
 
 impl Event {
-    /// Returns a field.
+    /// Returns a field, converted if another type prints alike: `"7"` can be read as a number.
     ///
     /// # Errors
     /// If the field is missing or has another type, the rule stays undecided, which fails the run.
     pub fn get<T: DeserializeOwned>(&self, field: &str) -> Result<T, Violation> {
         let Event { name, at, .. } = self;
-        let value = self.fields.get(field).ok_or_else(|| {
-            Violation::undecided(format!(
-                "{name} ({at}) has no field `{field}`. Add it to the event or its span."
-            ))
-        })?;
-        T::deserialize(value).map_err(|error| {
+        values::read(&*self.value(field)?).map_err(|error| {
             Violation::undecided(format!("cannot read `{field}` of {name} ({at}): {error}."))
         })
     }
 
-    pub(crate) fn key(&self, fields: &[&str]) -> Result<Vec<String>, Violation> {
-        fields.iter().map(|field| Ok(self.get::<Value>(field)?.to_string())).collect()
+    fn value(&self, field: &str) -> Result<Cow<'_, Value>, Violation> {
+        let Event { name, at, fields, .. } = self;
+        if field == RECORDING_NODE {
+            return Ok(Cow::Owned(at.node.to_string().into()));
+        }
+        fields.get(field).map(Cow::Borrowed).ok_or_else(|| {
+            let known = fields.keys().map(String::as_str).collect();
+            let hint = suggest(similar(field, &known), &known, '`');
+            Violation::undecided(format!(
+                "{name} ({at}) has no field `{field}`. {hint} Otherwise, add it to the event or \
+                 its span."
+            ))
+        })
     }
+
+    pub(crate) fn text(&self, field: &str) -> Result<String, Violation> {
+        Ok(values::canonical(&*self.value(field)?))
+    }
+
+    pub(crate) fn key(&self, fields: &[String]) -> Result<Vec<String>, Violation> {
+        fields.iter().map(|field| self.text(field)).collect()
+    }
+}
+
+/// An event that a rule looked for, but that no node recorded.
+pub(crate) struct MissingEvent {
+    pub(crate) hint: String,
+    pub(crate) has_similar: bool,
+    /// Whether the similar name differs in more than its ending, unlike `Commit` and `Committed`.
+    pub(crate) is_certain: bool,
 }
 
 /// The events of a run.
@@ -50,19 +90,33 @@ pub struct Trace<'a> {
     /// The `tracing` events, in the order in which they were recorded.
     pub events: Vec<Event>,
     /// Whether the run got to its end: the faults have ended, and the nodes have had time to finish
-    /// their work.
+    /// their work. A real run never does.
     pub is_complete: bool,
     order: Order,
+    gone: BTreeSet<Server>,
+    /// The first record that others refer to, but that the trace lacks.
+    pub(crate) missing_record: Option<Stamp>,
+    /// The names that the current rule has looked for.
+    lookups: Mutex<BTreeSet<String>>,
 }
 
 impl<'a> Trace<'a> {
     /// Collects the events of a run.
-    pub fn new(records: &'a [Record], servers: &'a [Server], is_complete: bool) -> Trace<'a> {
+    #[doc(hidden)]
+    pub fn new(records: &'a [Record], servers: &'a [Server]) -> Trace<'a> {
+        let (mut is_complete, mut gone, mut missing_record) = (false, BTreeSet::new(), None);
         let mut order = Order::new();
         let mut events = Vec::new();
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
-        for Record { at, cause, event, .. } in records {
-            order.admit(*at, *cause);
+        for (position, Record { at, cause, event, .. }) in records.iter().enumerate() {
+            let admission = order.admit(*at, *cause);
+            missing_record = missing_record.or(match admission.oddity {
+                Some(StampError::Gap { after }) => Some(Stamp { seq: after + 1, ..*at }),
+                Some(StampError::MissingIncarnation { after }) => {
+                    Some(Stamp { inc: after + 1, seq: 1, ..*at })
+                }
+                _ => admission.missing,
+            });
             let fields_of = |span: &Option<Stamp>| {
                 span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default()
             };
@@ -71,22 +125,29 @@ impl<'a> Trace<'a> {
                     let fields = fields_of(parent).into_iter().chain(fields.clone()).collect();
                     spans.insert(*at, fields);
                 }
+                schema::Event::Logged { name, fields, .. } if name.starts_with(KIT_PREFIX) => {
+                    is_complete |= name == SETTLED;
+                    let server = fields.get("server").filter(|_| name == GONE);
+                    gone.extend(server.and_then(|server| server.as_str()?.parse::<Server>().ok()));
+                }
                 schema::Event::Logged { name, fields, span } => {
-                    // `#[instrument]` would otherwise let an argument called `node` hide the
-                    // recording node.
+                    // A caller's span must not hide the recording node.
                     let node = [("node".to_owned(), at.node.to_string().into())];
                     let fields =
                         fields_of(span).into_iter().chain(node).chain(fields.clone()).collect();
-                    events.push(Event { name: name.clone(), node: at.node, fields, at: *at });
+                    let name = name.clone();
+                    events.push(Event { name, node: at.node, fields, at: *at, position });
                 }
                 _ => {}
             }
         }
-        Trace { records, servers, events, is_complete, order }
+        let lookups = Mutex::default();
+        Trace { records, servers, events, is_complete, order, gone, missing_record, lookups }
     }
 
     /// Returns the events with this name.
     pub fn named(&self, name: &str) -> impl Iterator<Item = &Event> + Clone {
+        self.note_lookup(name);
         self.events.iter().filter(move |event| event.name == name)
     }
 
@@ -95,24 +156,108 @@ impl<'a> Trace<'a> {
     pub fn happened_before(&self, earlier: &Event, later: &Event) -> bool {
         self.order.happens_before(earlier.at, later.at)
     }
+
+    /// Whether a server has crashed for good.
+    pub fn is_gone(&self, server: Server) -> bool {
+        self.gone.contains(&server)
+    }
+
+    /// Whether an event is in the [`FINAL_WINDOW`] of a complete run.
+    pub fn is_in_final_window(&self, event: &Event) -> bool {
+        let (Some(record), Some(last)) = (self.records.get(event.position), self.records.last())
+        else {
+            return false;
+        };
+        self.is_complete
+            && Duration::from_nanos(last.t_ns.saturating_sub(record.t_ns)) < FINAL_WINDOW
+    }
+
+    fn lookups(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.lookups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note_lookup(&self, name: &str) {
+        self.lookups().insert(name.to_owned());
+    }
+
+    /// Runs a rule, and also returns the event that it most likely misspelled.
+    pub(crate) fn find_missing_event<T>(
+        &self,
+        rule: impl FnOnce() -> T,
+    ) -> (T, Option<MissingEvent>) {
+        self.lookups().clear();
+        let result = rule();
+        let lookups = self.lookups();
+        let known: BTreeSet<&str> = self.events.iter().map(|event| event.name.as_str()).collect();
+        let unused = known.iter().copied().filter(|name| !lookups.contains(*name)).collect();
+        let missing = lookups.iter().filter(|name| !known.contains(name.as_str())).map(|name| {
+            let other = similar(name, &unused);
+            let suggestion = suggest(other, &known, '"');
+            MissingEvent {
+                hint: format!("No event in the trace is named \"{name}\". {suggestion}"),
+                has_similar: other.is_some(),
+                is_certain: other
+                    .is_some_and(|other| !other.starts_with(name) && !name.starts_with(other)),
+            }
+        });
+        (result, missing.min_by_key(|missing| (!missing.is_certain, !missing.has_similar)))
+    }
+
+    /// Converts the number of cases that a rule checked, or its violation, into a verdict.
+    #[doc(hidden)]
+    pub fn verdict(&self, rule: &'static RuleInfo, result: Result<usize, Violation>) -> Verdict {
+        let Violation { message, mut witnesses, is_undecided, hint } = match result {
+            Ok(0) => return Verdict::Vacuous,
+            Ok(count) => return Verdict::Pass(count as u64),
+            Err(violation) => violation,
+        };
+        let sentence = escape_control(&message);
+        let expected = hint.map(|hint| escape_control(&hint));
+        if is_undecided {
+            return Verdict::Unknown(
+                expected.into_iter().fold(sentence, |text, hint| text + " " + &hint),
+            );
+        }
+        witnesses.sort_by_cached_key(|witness| {
+            self.records.iter().position(|record| record.at == witness.at)
+        });
+        for witness in &mut witnesses {
+            witness.note = escape_control(&witness.note);
+        }
+        let loses_data = false;
+        Verdict::Fail(tracecheck_judge::Violation {
+            rule,
+            sentence,
+            witnesses,
+            expected,
+            loses_data,
+        })
+    }
 }
 
 /// What a rule found: one sentence, and the events that prove it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Violation {
-    /// What happened.
+    #[doc(hidden)]
     pub message: String,
-    /// The records that prove it.
+    #[doc(hidden)]
     pub witnesses: Vec<Witness>,
-    /// Whether the rule could not be judged.
+    #[doc(hidden)]
     pub is_undecided: bool,
+    /// What may be wrong with the rule itself.
+    pub(crate) hint: Option<String>,
 }
 
 impl Violation {
     /// Creates a violation from a sentence that says what happened.
     pub fn new(message: impl Into<String>) -> Violation {
-        Violation { message: message.into(), witnesses: Vec::new(), is_undecided: false }
+        Violation {
+            message: message.into(),
+            witnesses: Vec::new(),
+            is_undecided: false,
+            hint: None,
+        }
     }
 
     /// Adds an event that proves it.

@@ -12,6 +12,7 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::OnceLock;
+use tracecheck_rules::recorded::{rules_event, settled_event};
 
 /// A scenario: a story that runs with many seeds. When it ends, so do all faults.
 pub struct Test {
@@ -118,9 +119,12 @@ fn run(seed: u64) -> Run {
     let shared_world = world.clone();
     let body = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
+        sim.controller().record(rules_event(&suite.rules), None, None);
         let cluster = Cluster::start(sim, test.servers, suite.start, shared_histories);
         (test.story)(cluster.clone()).await;
-        cluster.settle().await
+        let result = cluster.settle().await;
+        cluster.sim.controller().record(settled_event(), None, None);
+        result
     };
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };

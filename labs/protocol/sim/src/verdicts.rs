@@ -1,9 +1,12 @@
 //! Adds the verdicts of a project's rules to a run, which is then cut off at the first violation.
 
 use crate::cluster::Histories;
+use labrpc::schema::Event;
 use protocol::{Rule, Trace, Violation};
-use scenario::{Ending, Run};
-use tracecheck::{RuleInfo, Verdict};
+use scenario::{Ending, Run, catch_panic};
+use std::sync::LazyLock;
+use tracecheck::RuleInfo;
+use tracecheck_rules::recorded::{RULES, function_in_tests, rules_event};
 
 pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
     "linearizability",
@@ -11,49 +14,40 @@ pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
     "",
 );
 
+static MODELS: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABILITY));
+
 pub(crate) fn add(run: &mut Run, rules: &'static [Rule], histories: &Histories) {
-    // The only expectation is that clients return, and by then the servers have had their time.
-    let is_complete = matches!(run.ending, Ending::Completed | Ending::Expectation(_));
-    let trace = Trace::new(&run.records, &run.header.servers, is_complete);
-    let mut results: Vec<_> = rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
-    results.extend(histories.borrow().iter().map(|judge| {
-        let no_result_error =
-            || Violation::undecided("no operation in the history returned a result.".to_owned());
-        (
-            &LINEARIZABILITY,
-            judge().and_then(|count| if count > 0 { Ok(count) } else { Err(no_result_error()) }),
-        )
-    }));
-    for (rule, result) in results {
-        let verdict = verdict(run, rule, result);
-        run.verdicts.push(rule, verdict);
+    let trace = Trace::new(&run.records, &run.header.servers);
+    let blame = |culprit: &str, panic: String| {
+        Err(Violation::undecided(format!("your {culprit} panicked: {panic}")))
+    };
+    for rule in rules {
+        let (info, verdict) = catch_panic(|| rule.verdict(&trace))
+            .unwrap_or_else(|panic| (&rule.info, trace.verdict(&rule.info, blame("rule", panic))));
+        run.verdicts.push(info, verdict);
+    }
+    for judge in histories.borrow().iter() {
+        let result = match catch_panic(judge) {
+            Ok(Ok(0)) => Err(Violation::undecided(
+                "no operation in the history returned a result.".to_owned(),
+            )),
+            Ok(result) => result,
+            Err(panic) => blame("model", panic),
+        };
+        run.verdicts.push(&LINEARIZABILITY, trace.verdict(&LINEARIZABILITY, result));
+    }
+    if !histories.borrow().is_empty() {
+        declare_linearizability(run, rules);
     }
     stop_at_first_violation(run, rules);
 }
 
-fn verdict(run: &Run, rule: &'static RuleInfo, result: Result<usize, Violation>) -> Verdict {
-    match result {
-        Ok(0) => Verdict::Vacuous,
-        Ok(count) => Verdict::Pass(count as u64),
-        Err(Violation { message, is_undecided: true, .. }) => {
-            Verdict::Unknown(tracecheck::escape_control(&message))
-        }
-        Err(Violation { message, mut witnesses, .. }) => {
-            witnesses.sort_by_cached_key(|witness| {
-                run.records.iter().position(|record| record.at == witness.at)
-            });
-            for witness in &mut witnesses {
-                witness.note = tracecheck::escape_control(&witness.note);
-            }
-            let sentence = tracecheck::escape_control(&message);
-            Verdict::Fail(tracecheck::Violation {
-                rule,
-                sentence,
-                witnesses,
-                expected: None,
-                loses_data: false,
-            })
-        }
+/// Adds the models to the trace's rules, so that other programs do not pass it without them.
+fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
+    if let Some(record) = run.records.first_mut()
+        && matches!(&record.event, Event::Logged { name, .. } if name == RULES)
+    {
+        record.event = rules_event(rules.iter().chain([&*MODELS]));
     }
 }
 
@@ -67,8 +61,10 @@ fn stop_at_first_violation(run: &mut Run, rules: &[Rule]) {
             .and_then(|last| run.records.iter().position(|record| record.at == last.at));
         let rule = rules.iter().find(|rule| rule.info == *violation.rule);
         let is_shown = |last: &usize| {
-            let trace = Trace::new(&run.records[..=*last], &run.header.servers, false);
-            rule.is_none_or(|rule| rule.judge(&trace).is_err())
+            let trace = Trace::new(&run.records[..=*last], &run.header.servers);
+            let is_violated =
+                |rule: &Rule| rule.judge(&trace).is_err_and(|error| !error.is_undecided);
+            rule.is_none_or(|rule| catch_panic(|| is_violated(rule)) == Ok(true))
         };
         last.filter(is_shown).map_or(run.records.len(), |last| last + 1)
     };

@@ -10,6 +10,7 @@ mod rules;
 use libtest_mimic::{Arguments, Trial};
 use protocol::Node;
 use protocol_sim::{Rule, Test};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -38,12 +39,26 @@ impl Case {
             .output()
             .expect("the program starts");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let text = judge_saved_trace(&text) + &text;
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(output.status.success(), self.report.is_empty(), "{text}");
         for phrase in self.report {
             assert!(words.contains(phrase), "the report lacks `{phrase}`:\n{text}");
         }
     }
+}
+
+/// Returns the project's verdicts on the trace that a report names, as `offline: RULE FAIL.`
+fn judge_saved_trace(report: &str) -> String {
+    let Some(path) = report.lines().find_map(|line| line.strip_prefix("  trace  ")) else {
+        return String::new();
+    };
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let text = std::fs::read_to_string(root.join(path.trim())).expect("the trace exists");
+    let (_, verdicts) = tracecheck::judge_text(&text).expect("it is a trace");
+    assert!(verdicts.failed().next().is_some(), "the saved trace does not fail:\n{report}");
+    let own = verdicts.iter().filter(|(rule, _)| tracecheck::rule(rule.id).is_none());
+    own.map(|(rule, verdict)| format!("offline: {} {}.\n", rule.id, verdict.word())).collect()
 }
 
 fn ms(count: u64) -> Duration {

@@ -1,21 +1,16 @@
-//! The rules and the tests: `cargo labs run CRATE`.
+//! The tests: `cargo labs run CRATE`.
 
-use protocol_sim::{Cluster, Rule, Test};
+use protocol_sim::{Cluster, Test};
 use std::process::ExitCode;
 use std::time::Duration;
 
 fn main() -> ExitCode {
-    let rules = vec![
-        Rule::named("delivery", "Every server delivers every accepted message.")
-            .per(&["value"])
-            .eventually_everywhere("Accepted", "Delivered"),
-    ];
     let tests = vec![Test::new(
         "CRATE_01_faults",
         "A client broadcasts while the adversary attacks.",
         faults,
     )];
-    protocol_sim::main(CRATE::start, rules, tests)
+    protocol_sim::main(CRATE::start, CRATE::rules(), tests)
 }
 
 async fn faults(cluster: Cluster) {

@@ -7,7 +7,7 @@
 #[allow(unused_imports, reason = "anything that you print is recorded in the trace")]
 use labrpc::{dbg, eprintln, println};
 
-use protocol::{Node, Server, context, publish};
+use protocol::{Node, Rule, Server, context, publish};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,6 +30,15 @@ struct Replica {
     node: Node,
     /// The lock is held during a write, so that a duplicate request waits for it too.
     delivered: Rc<Mutex<BTreeSet<u64>>>,
+}
+
+/// Returns what must be true in every run, whether it is simulated or real.
+pub fn rules() -> Vec<Rule> {
+    vec![
+        Rule::named("delivery", "Every server delivers every accepted message.")
+            .per(&["value"])
+            .eventually_everywhere("Accepted", "Delivered"),
+    ]
 }
 
 /// Starts a server, at first and after each crash.

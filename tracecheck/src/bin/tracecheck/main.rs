@@ -5,23 +5,20 @@
 //! the usage is invalid; 3 if the verdict is unknown. With several files, the worst result
 //! determines the code, in the order 1, 2, 3, 0.
 
-mod check;
 mod explain;
-mod files;
-mod input;
 mod linearizable;
 mod log;
-mod output;
 mod shard;
 mod stats;
 mod trace;
 mod view;
 
-use clap::{Parser, Subcommand, ValueEnum};
-use output::Output;
+use clap::{Parser, Subcommand};
 use std::process::ExitCode;
+use tracecheck::cli::output::{self, Output};
+use tracecheck::cli::{Color, Status, check, files, input};
 
-/// Check Raft cluster traces against Raft's rules.
+/// Check traces against Raft's rules, and against the rules of the project that wrote them.
 #[derive(Parser)]
 #[command(name = "tracecheck", version)]
 struct Cli {
@@ -42,7 +39,7 @@ enum Command {
     /// elections, the last 1,024 AppendEntries on each link, and a vector clock for each message
     /// that carries new information (8 bytes per node). A run of a million records with 20,000
     /// entries takes about 35 MB. With --merge, records are also buffered until their causes have
-    /// been read.
+    /// been read. The trace of a project is kept in memory.
     Check(check::Args),
     /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2
     /// unreadable input, 3 truncated trace.
@@ -78,56 +75,11 @@ enum Command {
     },
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum Color {
-    /// Use colours if the output is a terminal that supports them.
-    Auto,
-    /// Always.
-    Always,
-    /// Never.
-    Never,
-}
-
-/// The exit codes. The course's scripts rely on them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Status {
-    Pass,
-    Fail,
-    Unreadable,
-    Unknown,
-}
-
-impl Status {
-    fn code(self) -> u8 {
-        match self {
-            Status::Pass => 0,
-            Status::Fail => 1,
-            Status::Unreadable => 2,
-            Status::Unknown => 3,
-        }
-    }
-
-    /// Returns the worse of two statuses, in the order 1, 2, 3, 0.
-    fn worst(self, other: Status) -> Status {
-        let severity_of = |status: Status| (status.code() + 3) % 4;
-        if severity_of(self) <= severity_of(other) { self } else { other }
-    }
-
-    fn label(self) -> &'static str {
-        match self {
-            Status::Pass => "pass",
-            Status::Fail => "fail",
-            Status::Unreadable => "unreadable",
-            Status::Unknown => "unknown",
-        }
-    }
-}
-
 fn main() -> ExitCode {
     let cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
     let mut out = Output::new(cli.color);
     let result = match &cli.command {
-        Command::Check(args) => check::run(args, &mut out),
+        Command::Check(args) => check::run(args, &[], &mut out),
         Command::View(args) => view::run(args, &mut out),
         Command::Linearizable(args) => linearizable::run(args, &mut out),
         Command::Log(args) => log::run(args, &mut out),
@@ -137,9 +89,5 @@ fn main() -> ExitCode {
         Command::Rules => explain::list(&mut out),
         Command::Explain { id } => explain::run(id, &mut out),
     };
-    let status = result.and_then(|status| out.flush().map(|()| status)).unwrap_or_else(|error| {
-        output::print_error(&format!("{error:#}"));
-        Status::Unreadable
-    });
-    ExitCode::from(status.code())
+    out.finish(result)
 }

@@ -6,7 +6,7 @@ use crate::files::{Files, InputError, input_error};
 use crate::input;
 use std::cell::RefCell;
 use std::io::{BufRead, Cursor, Read};
-use tracecheck::Offline;
+use tracecheck::cli::checker::Checker;
 use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
 use tracecheck::read::Reader;
 use tracecheck::schema::{Header, Record};
@@ -55,8 +55,8 @@ impl<'a> Trace<'a> {
     }
 
     /// Creates the judge for these files.
-    pub(crate) fn judge(&self, header: &Header) -> Offline {
-        if self.other_paths.is_empty() { Offline::new(header) } else { Offline::merging(header) }
+    pub(crate) fn judge(&self, header: &Header) -> Checker {
+        Checker::new(header, self.path, !self.other_paths.is_empty())
     }
 
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {

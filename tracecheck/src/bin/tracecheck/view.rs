@@ -10,6 +10,7 @@ use anyhow::{Context, bail};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
+use tracecheck::cli::checker::Checked;
 use tracecheck::linear::formats::Loaded;
 use tracecheck::otlp::Spans;
 use tracecheck::shiviz::{PARSER, Shiviz};
@@ -71,9 +72,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
     let display_path = target.display();
     let verdict = match (verdicts.overall(), verdicts.failed().next()) {
-        (_, Some(violation)) if tracecheck::rule(violation.rule.id).is_none() => {
-            "the run failed".to_owned()
-        }
+        (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => "every rule held".to_owned(),
         (_, None) => "some rules could not be judged".to_owned(),
@@ -110,7 +109,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
     for note in trace.notes.borrow().iter() {
         print_error(note);
     }
-    let (verdicts, found) = judge.finish(truncation.is_some());
+    let Checked { verdicts, violations: found, .. } = judge.finish(truncation.is_some(), &[]);
     // The first violation may have caused the others.
     let mut violations: Vec<Violation> = found.into_iter().map(|found| found.violation).collect();
     for violation in verdicts.failed() {

@@ -5,20 +5,20 @@
 //! because the sequencer orders records only by their causes. After a restart, a process's new file
 //! is read after its earlier files.
 
-use crate::Status;
-use crate::input;
+use super::Status;
+use super::input;
+use crate::read::{Problem, ReadError, Reader};
+use crate::schema::{Header, Node, Record};
 use std::io::BufRead;
-use tracecheck::read::{Problem, ReadError, Reader};
-use tracecheck::schema::{Header, Node, Record};
 
 /// The location of a record: the file number in the high bits, the line number in the low bits.
-pub(crate) type Location = u64;
+pub type Location = u64;
 
 /// The number of bits used for the line number.
 const LINE_BITS: u32 = 40;
 
 /// Splits a location into its file number (zero-based) and line number (one-based).
-pub(crate) fn split_location(location: Location) -> (usize, u64) {
+pub fn split_location(location: Location) -> (usize, u64) {
     (
         usize::try_from(location >> LINE_BITS).unwrap_or(usize::MAX),
         location & ((1 << LINE_BITS) - 1),
@@ -36,26 +36,26 @@ struct File {
 }
 
 /// One or more files of a run, read as a single sequence.
-pub(crate) struct Files {
+pub struct Files {
     merged: bool,
     files: Vec<File>,
     /// One note for each file that ends early because its process was killed.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// An error message for an unreadable file, and the resulting exit status.
-pub(crate) type InputError = (String, Status);
+pub type InputError = (String, Status);
 
 impl Files {
     /// Opens one file.
-    pub(crate) fn single(path: &str) -> Result<(Header, Files), InputError> {
+    pub fn single(path: &str) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: false, files: Vec::new(), notes: Vec::new() };
         let header = files.open(0, path)?;
         Ok((header.expect("an unmerged file always has a header"), files))
     }
 
     /// Opens several files from the same run.
-    pub(crate) fn merged(paths: &[String]) -> Result<(Header, Files), InputError> {
+    pub fn merged(paths: &[String]) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: true, files: Vec::new(), notes: Vec::new() };
         let mut merged: Option<(&str, Header)> = None;
         for (number, path) in paths.iter().enumerate() {
@@ -118,7 +118,7 @@ impl Files {
 
     /// Returns the next record and its location, or `None` at the end. Reading cannot continue
     /// after an error.
-    pub(crate) fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
+    pub fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
         if !self.merged {
             let file = self.files.first_mut()?;
             return Some(match read(file, false) {
@@ -179,7 +179,7 @@ fn read(file: &mut File, merged: bool) -> Result<NextRecord, InputError> {
 }
 
 /// Converts a read error in the named file to an [`InputError`].
-pub(crate) fn input_error(name: &str, error: &ReadError) -> InputError {
+pub fn input_error(name: &str, error: &ReadError) -> InputError {
     let status = if error.is_cut() { Status::Unknown } else { Status::Unreadable };
     (format!("{name}: {error}"), status)
 }

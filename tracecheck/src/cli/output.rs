@@ -1,23 +1,24 @@
 //! Standard output and standard error. A closed pipe is not an error: `head` closes it when it has
 //! read enough.
 
-use crate::Color;
+use super::{Color, Status};
+use crate::columns::wrap;
 use anyhow::Context;
 use std::io::{self, BufWriter, ErrorKind, Write};
-use tracecheck::columns::wrap;
+use std::process::ExitCode;
 
 /// Standard output, with or without colours.
-pub(crate) struct Output {
+pub struct Output {
     inner: BufWriter<io::Stdout>,
     /// Whether the reader has closed the pipe.
     closed: bool,
-    pub(crate) color: bool,
+    pub color: bool,
     /// The maximum line width in characters.
-    pub(crate) width: usize,
+    pub width: usize,
 }
 
 impl Output {
-    pub(crate) fn new(color: Color) -> Output {
+    pub fn new(color: Color) -> Output {
         let color = match color {
             Color::Auto => {
                 anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never
@@ -38,7 +39,7 @@ impl Output {
         }
     }
 
-    pub(crate) fn text(&mut self, text: &str) -> anyhow::Result<()> {
+    pub fn text(&mut self, text: &str) -> anyhow::Result<()> {
         if self.closed {
             return Ok(());
         }
@@ -46,14 +47,14 @@ impl Output {
         self.ignore_broken_pipe(written)
     }
 
-    pub(crate) fn line(&mut self, text: &str) -> anyhow::Result<()> {
+    pub fn line(&mut self, text: &str) -> anyhow::Result<()> {
         self.text(text.trim_end_matches(' '))?;
         self.text("\n")
     }
 
     /// Wraps `text` to `width` characters. The first line starts with `head`, and the remaining
     /// lines are indented to match.
-    pub(crate) fn paragraph(&mut self, head: &str, text: &str) -> anyhow::Result<()> {
+    pub fn paragraph(&mut self, head: &str, text: &str) -> anyhow::Result<()> {
         let indent = head.chars().count();
         for (index, part) in
             wrap(text, self.width.saturating_sub(indent).max(20)).iter().enumerate()
@@ -65,16 +66,26 @@ impl Output {
     }
 
     /// Whether the reader has closed the output.
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.closed
     }
 
-    pub(crate) fn flush(&mut self) -> anyhow::Result<()> {
+    pub fn flush(&mut self) -> anyhow::Result<()> {
         if self.closed {
             return Ok(());
         }
         let flushed = self.inner.flush();
         self.ignore_broken_pipe(flushed)
+    }
+
+    /// Flushes the output, prints the command's error if it has one, and returns its exit code.
+    pub fn finish(mut self, result: anyhow::Result<Status>) -> ExitCode {
+        let result = result.and_then(|status| self.flush().map(|()| status));
+        let status = result.unwrap_or_else(|error| {
+            print_error(&format!("{error:#}"));
+            Status::Unreadable
+        });
+        ExitCode::from(status.code())
     }
 
     fn ignore_broken_pipe(&mut self, outcome: io::Result<()>) -> anyhow::Result<()> {
@@ -89,6 +100,6 @@ impl Output {
 }
 
 /// Writes a message to standard error. Ignores errors.
-pub(crate) fn print_error(message: &str) {
+pub fn print_error(message: &str) {
     let _ = writeln!(anstream::stderr(), "tracecheck: {message}");
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a
 /// glob, or matches no file, is returned unchanged.
-pub(crate) fn expand(argument: OsString) -> Vec<OsString> {
+pub fn expand(argument: OsString) -> Vec<OsString> {
     let pattern =
         argument.to_str().filter(|text| !text.starts_with('-') && !Path::new(text).exists());
     let pattern = pattern.filter(|text| text.contains(['*', '?', '[']));
@@ -18,18 +18,29 @@ pub(crate) fn expand(argument: OsString) -> Vec<OsString> {
     if files.is_empty() { vec![argument] } else { files }
 }
 
+/// Returns the traces in a directory, or else the path itself.
+pub fn traces_in(path: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let mut files: Vec<String> = entries.map(|entry| entry.path().display().to_string()).collect();
+    files.retain(|file| file.ends_with(".jsonl"));
+    files.sort();
+    if files.is_empty() { vec![path.to_owned()] } else { files }
+}
+
 /// Returns the display name of an input.
-pub(crate) fn name(path: &str) -> &str {
+pub fn name(path: &str) -> &str {
     if path == "-" { "standard input" } else { path }
 }
 
 /// Opens the input.
-pub(crate) fn open(path: &str) -> anyhow::Result<Box<dyn BufRead>> {
+pub fn open(path: &str) -> anyhow::Result<Box<dyn BufRead>> {
     if path == "-" {
         return Ok(Box::new(BufReader::new(io::stdin())));
     }
     let is_directory = std::fs::metadata(path).is_ok_and(|metadata| metadata.is_dir());
-    if is_directory {
+    if is_directory && traces_in(path) == [path] {
+        bail!("{path} is a directory without traces; specify the one that the nodes write to");
+    } else if is_directory {
         bail!("{path} is a directory; specify the trace files instead, for example {path}/*.jsonl");
     }
     match File::open(path) {

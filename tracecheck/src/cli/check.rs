@@ -1,23 +1,27 @@
 //! `tracecheck check`: judges each file as a separate run, or all files together as one run.
 
-use crate::Status;
-use crate::files::{Files, Location, split_location};
-use crate::input;
-use crate::output::{Output, print_error};
-use serde_json::json;
-use std::collections::BTreeMap;
-use tracecheck::schema::{Event, Header, Node, Record, Stamp};
-use tracecheck::{
-    ColumnOptions, LocatedViolation, Offline, Overall, Verdict, Verdicts, Violation,
-    explain_violation_with, is_from_real_cluster,
+use super::checker::{Checked, Checker};
+use super::files::{Files, Location, split_location};
+use super::input;
+use super::output::{Output, print_error};
+use super::{Color, Status};
+use crate::schema::{Header, Record, Stamp};
+use crate::{
+    ColumnOptions, LocatedViolation, Overall, RuleInfo, Verdict, Verdicts, Violation,
+    describe_faults, explain_violation_with,
 };
+use clap::Parser;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitCode;
+use tracecheck_rules::Rule;
 
-#[derive(clap::Args)]
-pub(crate) struct Args {
+#[derive(Parser)]
+pub struct Args {
     /// Traces to judge; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Judge all files as one run, with one file per process. The headers must match. If a process
+    /// Judge all files as one run, with one file per process, or a directory of them. The headers must match. If a process
     /// was killed, only the verdicts that depend on its missing records are reported as unknown.
     #[arg(long)]
     merge: bool,
@@ -30,7 +34,7 @@ pub(crate) struct Args {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Format {
+pub enum Format {
     /// A table.
     Human,
     /// One line of JSON per file.
@@ -66,6 +70,8 @@ struct Judgement {
     /// The records that demonstrate violations, with their locations. Empty for standard input,
     /// which cannot be read twice.
     witnesses: BTreeMap<Stamp, (Location, Record)>,
+    /// See [`Checked::records`].
+    project_records: Vec<Record>,
 }
 
 impl Judgement {
@@ -77,12 +83,23 @@ impl Judgement {
     }
 }
 
-pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
+/// The `check` command of a project's program, which always merges its files.
+pub fn main(rules: Vec<Rule>) -> ExitCode {
+    let args = Args::parse_from(std::env::args_os().skip(1).flat_map(input::expand));
+    let mut out = Output::new(Color::Auto);
+    let result = run(&Args { merge: true, ..args }, rules.leak(), &mut out);
+    out.finish(result)
+}
+
+/// Runs the command. `rules` are those of the running program.
+pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    let runs: Vec<&[String]> =
-        if args.merge { vec![&args.files] } else { args.files.chunks(1).collect() };
+    let runs: Vec<Vec<String>> = match args.merge {
+        true => vec![args.files.iter().flat_map(|path| input::traces_in(path)).collect()],
+        false => args.files.chunks(1).map(<[String]>::to_vec).collect(),
+    };
     for paths in runs {
-        let report = judge(paths, args.merge);
+        let report = judge(&paths, args.merge, rules);
         status = status.worst(report.status);
         if args.format == Format::Human {
             for message in report.notes.iter().chain(&report.problem) {
@@ -107,7 +124,7 @@ fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Statu
     }
 }
 
-fn judge(paths: &[String], merge: bool) -> Report {
+fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
     let path = if merge { format!("{} merged", names.join(" + ")) } else { names.join(" + ") };
     let mut report = Report {
@@ -125,18 +142,12 @@ fn judge(paths: &[String], merge: bool) -> Report {
             return report;
         }
     };
-    let mut offline_judge = if merge { Offline::merging(&header) } else { Offline::new(&header) };
+    let mut checker = Checker::new(&header, &paths[0], merge);
     let mut records = 0;
     let mut problem = None;
-    let mut last = None;
     while let Some(next) = files.next_record() {
         match next {
-            Ok((location, record)) => {
-                let has_ended = matches!(record.event, Event::RunEnd { .. });
-                last = Some((location, record.t_ns))
-                    .filter(|_| !has_ended && is_from_real_cluster(&record));
-                offline_judge.push(location, record);
-            }
+            Ok((location, record)) => checker.push(location, record),
             Err(input_error) => {
                 problem = Some(input_error);
                 break;
@@ -151,15 +162,8 @@ fn judge(paths: &[String], merge: bool) -> Report {
             (Some(format!("{}: {reason}", report.path)), Status::Unknown);
         return report;
     }
-    // Real servers do not all stop at the same time. Each server writes a record before performing
-    // the action it describes, so even a killed server's trace contains everything that matters.
-    if let (true, None, Some((location, t_ns))) = (merge, &problem, last) {
-        let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
-        let event = Event::RunEnd { records, completed: false };
-        offline_judge
-            .push(location + 1, Record { at, t_ns, event, state: None, cause: None, clock: None });
-    }
-    let (verdicts, violations) = offline_judge.finish(problem.is_some());
+    let Checked { verdicts, violations, records: project_records } =
+        checker.finish(problem.is_some(), rules);
     report.status = match (verdicts.overall(), &problem) {
         (Overall::Fail, _) => Status::Fail,
         (_, Some((_, status))) => *status,
@@ -169,7 +173,8 @@ fn judge(paths: &[String], merge: bool) -> Report {
     report.notes = std::mem::take(&mut files.notes);
     report.problem = problem.map(|(message, _)| message);
     let witnesses = find_witnesses(paths, merge, &verdicts);
-    report.judgement = Some(Judgement { header, records, verdicts, violations, witnesses });
+    report.judgement =
+        Some(Judgement { header, records, verdicts, violations, witnesses, project_records });
     report
 }
 
@@ -180,7 +185,7 @@ fn find_witnesses(
     verdicts: &Verdicts,
 ) -> BTreeMap<Stamp, (Location, Record)> {
     let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
-    let stamps: std::collections::BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
+    let stamps: BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
     let mut witnesses = BTreeMap::new();
     if stamps.is_empty() || paths.iter().any(|path| path == "-") {
         return witnesses;
@@ -228,21 +233,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         servers.len(),
         judgement.records
     ))?;
-    for (info, verdict) in judgement.verdicts.iter() {
-        let (number, text) = match verdict {
-            Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
-            Verdict::Vacuous => ("0".to_owned(), info.sentence),
-            Verdict::Fail(violation) => ("-".to_owned(), violation.sentence.as_str()),
-            Verdict::Unknown(reason) => ("?".to_owned(), reason.as_str()),
-        };
-        let head = format!("  {:<4}{:<9}{number:>8}  ", info.id, verdict.word());
-        if let Verdict::Fail(_) = verdict {
-            out.paragraph(&head, text)?;
-        } else {
-            let max_width = out.width.saturating_sub(head.chars().count());
-            out.line(&format!("{head}{}", shorten(text, max_width)))?;
-        }
-    }
+    print_verdicts(judgement, out)?;
     for violation in judgement.verdicts.failed() {
         let location = judgement.location(violation).map(|location| report.file_and_line(location));
         let location =
@@ -252,6 +243,45 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
             ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
         let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
         out.text(&explain_violation_with(violation, lookup, &options))?;
+        if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
+            out.paragraph("  faults:   ", &faults)?;
+        }
+    }
+    Ok(())
+}
+
+fn print_verdicts(judgement: &Judgement, out: &mut Output) -> anyhow::Result<()> {
+    // Most of the kit's rules have nothing to say about a project, and would bury its own.
+    let is_project = !judgement.project_records.is_empty();
+    let mut reasons = BTreeSet::new();
+    let mut is_shown = |info: &RuleInfo, verdict: &Verdict| match verdict {
+        _ if !is_project || crate::rule(info.id).is_none() => true,
+        Verdict::Unknown(reason) => reasons.insert(reason.clone()),
+        verdict => *verdict != Verdict::Vacuous,
+    };
+    let rows: Vec<_> =
+        judgement.verdicts.iter().filter(|(info, verdict)| is_shown(info, verdict)).collect();
+    let width = rows.iter().map(|(info, _)| info.id.chars().count()).fold(3, usize::max);
+    for (info, verdict) in rows {
+        let is_custom = is_project && crate::rule(info.id).is_none();
+        let (number, text) = match verdict {
+            Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
+            Verdict::Vacuous if is_custom => ("0".to_owned(), info.explanation),
+            Verdict::Vacuous => ("0".to_owned(), info.sentence),
+            Verdict::Fail(violation) => ("-".to_owned(), violation.sentence.as_str()),
+            Verdict::Unknown(reason) => ("?".to_owned(), reason.as_str()),
+        };
+        let head = format!("  {:<width$} {:<9}{number:>8}  ", info.id, verdict.word());
+        if let Some((reason, command)) = text.split_once(": cargo ") {
+            // A command is not wrapped, so that it can be copied.
+            out.paragraph(&head, &format!("{reason}:"))?;
+            out.line(&format!("    cargo {command}"))?;
+        } else if is_custom || matches!(verdict, Verdict::Fail(_)) {
+            out.paragraph(&head, text)?;
+        } else {
+            let max_width = out.width.saturating_sub(head.chars().count());
+            out.line(&format!("{head}{}", shorten(text, max_width)))?;
+        }
     }
     Ok(())
 }
@@ -268,7 +298,7 @@ fn shorten(text: &str, max_width: usize) -> String {
 fn as_json(report: &Report) -> serde_json::Value {
     let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
     let Some(judgement) = &report.judgement else { return value };
-    let witness = |witness: &tracecheck::Witness| {
+    let witness = |witness: &crate::Witness| {
         let location = judgement
             .witnesses
             .get(&witness.at)
@@ -276,7 +306,7 @@ fn as_json(report: &Report) -> serde_json::Value {
         let (file, line) = location.unzip();
         json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
     };
-    let rule_json = |(info, verdict): (&tracecheck::RuleInfo, &Verdict)| match verdict {
+    let rule_json = |(info, verdict): (&RuleInfo, &Verdict)| match verdict {
         Verdict::Pass(met_count) => {
             json!({ "rule": info.id, "verdict": "pass", "obligations": met_count })
         }

@@ -1,0 +1,182 @@
+//! Rules as data, which a trace can carry, and how each kind is judged. [`RuleBuilder`] states
+//! their meaning.
+//!
+//! [`RuleBuilder`]: crate::RuleBuilder
+
+use crate::pattern::Pattern;
+use crate::trace::{Event, FINAL_WINDOW, NODE_FIELDS, Trace, Violation};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use tracecheck_schema::{Node, format_fields};
+
+/// The number of cases that a rule checked, or its first violation.
+pub(crate) type Judgement = Result<usize, Violation>;
+
+/// Part of the trace format.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Definition {
+    pub(crate) name: String,
+    pub(crate) description: String,
+    pub(crate) per: Vec<String>,
+    pub(crate) kind: Kind,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    OnlyAfter(Pattern, Pattern),
+    AtMostOnce(Pattern),
+    NeverBoth(Pattern, Pattern),
+    Liveness(Liveness),
+    /// A function, with its package unless only tests contain it.
+    Function(Option<String>),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Liveness {
+    pub(crate) trigger: Pattern,
+    pub(crate) result: Pattern,
+    pub(crate) later: bool,
+    pub(crate) everywhere: bool,
+}
+
+impl Kind {
+    /// Explains why a rule may have had nothing to check.
+    pub(crate) fn requirement(&self) -> String {
+        match self {
+            Kind::OnlyAfter(pattern, _) | Kind::AtMostOnce(pattern) => {
+                format!("It needs an event {pattern}.")
+            }
+            Kind::NeverBoth(first, second) => {
+                format!("It needs both an event {first} and an event {second}.")
+            }
+            Kind::Liveness(Liveness { trigger, .. }) => format!(
+                "It needs an event {trigger} before the last {} s of the run.",
+                FINAL_WINDOW.as_secs()
+            ),
+            Kind::Function(_) => "Its function returned 0.".to_owned(),
+        }
+    }
+}
+
+impl Definition {
+    pub(crate) fn only_after(&self, trace: &Trace<'_>, b: &Pattern, a: &Pattern) -> Judgement {
+        let events = b.select(trace, &self.per)?;
+        let causes = a.group(trace, &self.per)?;
+        for (key, event) in &events {
+            let mut causes = causes.get(key).into_iter().flatten();
+            if !causes.any(|cause| trace.happened_before(cause, event)) {
+                let description = self.describe(event, b);
+                let message = match self.is_local(event) {
+                    true => format!("{description} before it had recorded {a}."),
+                    false => format!("{description} before it could know of any {a}."),
+                };
+                return Err(Violation::new(message).shown_by(event, "too early"));
+            }
+        }
+        Ok(events.len())
+    }
+
+    pub(crate) fn at_most_once(&self, trace: &Trace<'_>, pattern: &Pattern) -> Judgement {
+        let mut seen = BTreeMap::new();
+        for (key, event) in pattern.select(trace, &self.per)? {
+            let Some(first) = seen.insert(key, event) else { continue };
+            let subject =
+                if first.node == event.node { "it".to_owned() } else { first.node.to_string() };
+            let description = self.describe(event, pattern);
+            let message = format!("{description}, although {subject} had done so before.");
+            let violation = Violation::new(message).shown_by(first, "the first time");
+            return Err(violation.shown_by(event, "again"));
+        }
+        Ok(seen.len())
+    }
+
+    pub(crate) fn never_both(&self, trace: &Trace<'_>, a: &Pattern, b: &Pattern) -> Judgement {
+        let events = a.select(trace, &self.per)?;
+        let others = b.group(trace, &self.per)?;
+        let conflicts = events.iter().filter_map(|(key, event)| Some((event, others.get(key)?[0])));
+        let first = conflicts.min_by_key(|(event, other)| event.position.max(other.position));
+        if let Some((event, other)) = first {
+            let message = format!("{}, but {} recorded {b}.", self.describe(event, a), other.node);
+            let violation = Violation::new(message).shown_by(event, "one outcome");
+            return Err(violation.shown_by(other, "the other"));
+        }
+        // A misspelled name must not look like a rule that holds. Without a key, only one of the
+        // two can occur.
+        let (events, others) = (events.len(), others.len());
+        Ok(if self.per.is_empty() { events.max(others) } else { events.min(others) })
+    }
+
+    pub(crate) fn liveness(&self, trace: &Trace<'_>, kind: &Liveness) -> Judgement {
+        let Liveness { trigger, result, later, everywhere } = kind;
+        let mut events = trigger.select(trace, &self.per)?;
+        let results = result.group(trace, &self.per)?;
+        events.retain(|(_, event)| !self.is_excused(trace, event));
+        for (key, event) in &events {
+            let newest_first = results.get(key).into_iter().flatten().rev();
+            let is_in_time = |result: &&&Event| !later || result.position > event.position;
+            let nodes = newest_first.clone().take_while(is_in_time).map(|result| result.node);
+            let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
+            let subject = if *everywhere {
+                let lacks = |node: Node| nodes.clone().all(|other| other != node);
+                let Some(server) = servers.find(|server| lacks((**server).into())) else {
+                    continue;
+                };
+                format!("{server} never")
+            } else if nodes.clone().next().is_some() {
+                continue;
+            } else {
+                if self.is_local(event) { "never" } else { "no node" }.to_owned()
+            };
+
+            let description = self.describe(event, trigger);
+            let when = if *later { " after that" } else { "" };
+            let fact = format!("{description}, but {subject} recorded {result}{when}");
+            if !trace.is_complete {
+                let message = format!("{fact}. The run may have been stopped too early.");
+                return Err(Violation::undecided(message));
+            }
+            let violation = Violation::new(format!("{fact}, although the faults had ended."));
+            if !later {
+                return Err(violation.shown_by(event, format!("needs {result}, earlier or later")));
+            }
+            let earlier = newest_first.filter(|result| result.position < event.position).take(1);
+            let violation = violation.shown_by(event, format!("{result} should follow"));
+            return Err(earlier.fold(violation, |violation, other| violation.shown_by(other, "")));
+        }
+        Ok(events.len())
+    }
+
+    /// Whether the run ends too soon after a trigger, or the node that owes its result is gone.
+    fn is_excused(&self, trace: &Trace<'_>, trigger: &Event) -> bool {
+        let is_gone = |node: Node| node.server().is_some_and(|server| trace.is_gone(server));
+        trace.is_in_final_window(trigger) || self.nodes_in_key(trigger).any(is_gone)
+    }
+
+    /// Whether the key restricts the rule to the node that recorded this event.
+    fn is_local(&self, event: &Event) -> bool {
+        self.nodes_in_key(event).any(|node| node == event.node)
+    }
+
+    fn nodes_in_key(&self, event: &Event) -> impl Iterator<Item = Node> {
+        let fields = self.per.iter().filter(|field| NODE_FIELDS.contains(&field.as_str()));
+        fields.filter_map(|field| event.get(field).ok())
+    }
+
+    /// Returns the fields of the key, except those that only name the event's node.
+    pub(crate) fn key_without_node(&self, event: &Event) -> Vec<String> {
+        let is_node = |field: &str| {
+            NODE_FIELDS.contains(&field) && event.get(field).is_ok_and(|node| event.node == node)
+        };
+        self.per.iter().filter(|field| !is_node(field)).cloned().collect()
+    }
+
+    /// Returns `s2 recorded "Voted" for txn=7`.
+    fn describe(&self, event: &Event, pattern: &Pattern) -> String {
+        let mut key = event.fields.clone();
+        let fields = self.key_without_node(event);
+        key.retain(|field, _| fields.contains(field));
+        let key =
+            if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
+        format!("{} recorded {pattern}{key}", event.node)
+    }
+}

@@ -1,0 +1,55 @@
+//! `tracecheck check`, and what it shares with the other commands. It is in the library because a
+//! project's program runs it too, with the rules that are Rust functions.
+
+#![allow(missing_docs, reason = "only the kit's programs use this module")]
+
+pub mod check;
+pub mod checker;
+pub mod files;
+pub mod input;
+pub mod output;
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub enum Color {
+    /// Use colours if the output is a terminal that supports them.
+    Auto,
+    /// Always.
+    Always,
+    /// Never.
+    Never,
+}
+
+/// The exit codes. The course's scripts rely on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    Pass,
+    Fail,
+    Unreadable,
+    Unknown,
+}
+
+impl Status {
+    pub fn code(self) -> u8 {
+        match self {
+            Status::Pass => 0,
+            Status::Fail => 1,
+            Status::Unreadable => 2,
+            Status::Unknown => 3,
+        }
+    }
+
+    /// Returns the worse of two statuses, in the order 1, 2, 3, 0.
+    pub fn worst(self, other: Status) -> Status {
+        let severity_of = |status: Status| (status.code() + 3) % 4;
+        if severity_of(self) <= severity_of(other) { self } else { other }
+    }
+
+    pub fn label(self) -> &'static str {
+        match self {
+            Status::Pass => "pass",
+            Status::Fail => "fail",
+            Status::Unreadable => "unreadable",
+            Status::Unknown => "unknown",
+        }
+    }
+}
