@@ -49,8 +49,8 @@ pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
 /// addresses of s1, s2 and so on.
 ///
 /// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns.
-/// Each start writes a trace file to the directory, which carries the rules. Connections are neither
-/// encrypted nor authenticated.
+/// Each start writes a trace file to the directory, which carries the rules. Connections are
+/// neither encrypted nor authenticated.
 ///
 /// `PROGRAM check DIRECTORY` judges these files like `tracecheck check --merge`, but also by the
 /// rules that are functions.

@@ -147,11 +147,13 @@ impl Rule {
         let (judgement, missing) = trace.find_missing_event(|| self.judge(trace));
         let info = &self.info;
         let Some(missing) = missing else { return (info, trace.verdict(info, judgement)) };
-        // One outcome is enough to exercise such a rule, so other seeds would hide the typo.
-        let is_exclusive =
-            matches!(self.definition.kind, Kind::NeverBoth(..)) && self.definition.per.is_empty();
+        // These kinds can hold without the event, so other seeds would hide the typo.
+        let can_hide = match self.definition.kind {
+            Kind::NeverBoth(..) => self.definition.per.is_empty(),
+            _ => self.function.is_some(),
+        };
         let judgement = match judgement {
-            Ok(_) if is_exclusive && missing.is_certain => Err(Violation::undecided(missing.hint)),
+            Ok(_) if can_hide && missing.is_certain => Err(Violation::undecided(missing.hint)),
             Ok(count) if count == 0 || missing.has_similar => {
                 let requirement = if self.function.is_some() { "" } else { info.explanation };
                 let text = escape_control(format!("{requirement} {}", missing.hint).trim_start());

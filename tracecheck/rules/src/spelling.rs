@@ -26,6 +26,13 @@ pub(crate) fn similar<'a>(name: &str, known: &BTreeSet<&'a str>) -> Option<&'a s
     known.iter().filter_map(|other| Some((distance(other)?, *other))).min().map(|(_, other)| other)
 }
 
+/// Whether two similar names can hardly both be meant, unlike `Prepare` and `Prepared`, or
+/// `Promised` and `Proposed`.
+pub(crate) fn is_slip(name: &str, other: &str) -> bool {
+    let is_prefix = name.starts_with(other) || other.starts_with(name);
+    !is_prefix && strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase()) <= 1
+}
+
 /// Returns a sentence that suggests a similar name, or else lists the known ones.
 pub(crate) fn suggest(similar: Option<&str>, known: &BTreeSet<&str>, quote: char) -> String {
     let quoted = |name: &&str| format!("{quote}{name}{quote}");

@@ -1,7 +1,7 @@
 //! A run as rules see it: the `tracing` events, and their happened-before order.
 
 use crate::recorded::{GONE, SETTLED};
-use crate::spelling::{similar, suggest};
+use crate::spelling::{is_slip, similar, suggest};
 use crate::values;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -55,7 +55,8 @@ impl Event {
             return Ok(Cow::Owned(at.node.to_string().into()));
         }
         fields.get(field).map(Cow::Borrowed).ok_or_else(|| {
-            let known = fields.keys().map(String::as_str).collect();
+            let known = fields.keys().map(String::as_str);
+            let known = known.filter(|name| !name.starts_with(KIT_PREFIX)).collect();
             let hint = suggest(similar(field, &known), &known, '`');
             Violation::undecided(format!(
                 "{name} ({at}) has no field `{field}`. {hint} Otherwise, add it to the event or \
@@ -77,7 +78,6 @@ impl Event {
 pub(crate) struct MissingEvent {
     pub(crate) hint: String,
     pub(crate) has_similar: bool,
-    /// Whether the similar name differs in more than its ending, unlike `Commit` and `Committed`.
     pub(crate) is_certain: bool,
 }
 
@@ -196,8 +196,7 @@ impl<'a> Trace<'a> {
             MissingEvent {
                 hint: format!("No event in the trace is named \"{name}\". {suggestion}"),
                 has_similar: other.is_some(),
-                is_certain: other
-                    .is_some_and(|other| !other.starts_with(name) && !name.starts_with(other)),
+                is_certain: other.is_some_and(|other| is_slip(name, other)),
             }
         });
         (result, missing.min_by_key(|missing| (!missing.is_certain, !missing.has_similar)))

@@ -21,8 +21,9 @@ pub struct Args {
     /// Traces to judge; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Judge all files as one run, with one file per process, or a directory of them. The headers must match. If a process
-    /// was killed, only the verdicts that depend on its missing records are reported as unknown.
+    /// Judge all files as one run, with one file per process, or a directory of them. The headers
+    /// must match. If a process was killed, only the verdicts that depend on its missing records
+    /// are reported as unknown.
     #[arg(long)]
     merge: bool,
     /// Print one line per file.

@@ -44,11 +44,11 @@ impl Model for Divider {
 async fn divide<const DIVISOR: u32>(cluster: Cluster) {
     let history = cluster.history(Divider);
     cluster.sim.crash(Server(1).into());
-    cluster.client(async move |_| drop(history.record(DIVISOR, async { Outcome::Done(0) }).await));
+    cluster.client(async move |_| _ = history.record(DIVISOR, async { Outcome::Done(0) }).await);
 }
 
 fn none_lost(trace: &Trace<'_>) -> Result<usize, Violation> {
-    trace.named("Renewd").next().map_or(Ok(1), |_| Err(Violation::new("A lock was lost.")))
+    trace.named("Renew").next().map_or(Ok(1), |_| Err(Violation::new("A lock was lost.")))
 }
 
 #[rustfmt::skip]
@@ -64,12 +64,14 @@ pub(crate) fn cases() -> Vec<Case> {
             "A partition cut s1↔s3 and s2↔s3 from 0.0000 s to 0.1000 s.", "s2 was paused",
             "s3 crashed at 0.1000 s and restarted",
         ]),
-        case("rules_03_window", rule.per(&["round"]).leads_to_everywhere("Renewing", "Renewed"), &[]),
+        case("rules_03_window", rule.per(&["round"]).leads_to_everywhere("Renewing", "Renewed"),
+            &[]),
         case("rules_04_typo", rule.only_after("Granted", "Askd"),
             &["Did you mean \"Asked\"?", "offline: lock FAIL."]),
         case("rules_05_typo", rule.never_both("Asked", "granted"), &["Did you mean \"Granted\"?"]),
         case("rules_06_typo", rule.at_most_once("Given"), &["known names are \"Asked\", "]),
-        case("rules_07_typo", rule.check(none_lost), &["Did you mean \"Renewed\"?"]),
+        case("rules_07_typo", rule.check(none_lost),
+            &["nothing in the run triggered it", "Did you mean \"Renewed\"?"]),
         case("rules_08_typo", rule.per(&["lokc"]).at_most_once("Asked"), &["Did you mean `lock`?"]),
         case("rules_09_typo", rule.per(&["rond"]).check(|_| Ok(1)), &["Did you mean `round`?"]),
         case("rules_10_no_typo", rule.never_both("Granted", "Refused"), &[]),
