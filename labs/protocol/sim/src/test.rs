@@ -11,6 +11,7 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::OnceLock;
+use tracecheck_rules::recorded::{rules_event, settled_event};
 
 /// A scenario: a story that runs with many seeds. When it ends, so do all faults.
 pub struct Test {
@@ -148,11 +149,14 @@ fn run(seed: u64) -> Run {
     let shared_world = world.clone();
     let body = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
+        sim.controller().record(rules_event(&suite.rules), None, None);
         let cluster = Cluster::start(sim, &test.layout, suite.start, shared_histories);
         let adversary = cluster.adversary.clone();
         let story = async move {
             (test.story)(cluster.clone()).await;
-            cluster.settle().await
+            let result = cluster.settle().await;
+ cluster.sim.controller().record(settled_event(), None, None);
+ result
         };
         adversary.supervise(Box::pin(story)).await
     };
