@@ -9,6 +9,7 @@
 
 mod calls;
 mod events;
+mod linearizability;
 mod node;
 mod program;
 mod tcp;
@@ -17,6 +18,7 @@ pub use calls::{CALL_TIMEOUT, MAX_MESSAGE_CHARS, Network, Stub};
 pub use events::{header, install_subscriber, record_with};
 pub use labrpc::context;
 pub use labrpc::schema::{Node as NodeId, Server};
+pub use linearizability::{History, Model, Outcome, linearizable};
 pub use node::Node;
 pub use program::main;
 pub use tracecheck_rules::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};

@@ -37,6 +37,10 @@ impl Node {
         self.host.recorder().node()
     }
 
+    pub(crate) fn recorder(&self) -> &labrpc::Recorder {
+        self.host.recorder()
+    }
+
     /// Returns all servers, starting with s1.
     pub fn servers(&self) -> Vec<Server> {
         (1..=self.servers).map(Server).collect()

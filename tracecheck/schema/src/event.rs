@@ -51,7 +51,8 @@ pub fn format_fields(fields: &Fields) -> String {
         Some(text) if !text.is_empty() => format!("{name}={text}"),
         _ => format!("{name}={value}"),
     };
-    fields.iter().map(format).collect::<Vec<_>>().join(" ")
+    let shown = fields.iter().filter(|(name, _)| !name.starts_with("raftlab::"));
+    shown.map(format).collect::<Vec<_>>().join(" ")
 }
 
 /// The reason a run failed, as stated in its report.

@@ -1,12 +1,11 @@
 //! The simulated cluster of one run, as its test controls it.
 
-use crate::linearizability::{History, Model};
 use crate::recorder::current_recorder;
 use adversary::{Adversary, Target};
 use labrpc::schema::{self, Event, Server};
 use labrpc::{Handler, Wire};
 use labrpc_sim::Sim;
-use protocol::Violation;
+use protocol::{History, Model, Violation};
 use protocol::{Network, Node};
 use scenario::ScenarioResult;
 use std::cell::{Cell, RefCell};
@@ -114,7 +113,7 @@ impl Cluster {
     }
 
     /// Returns a history for the clients' operations. The run fails unless it is linearizable with
-    /// respect to `model`.
+    /// respect to `model`. Prefer [`Node::record`], which also works over TCP.
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
         let history = History::new(model, Rc::new(move || current_recorder(&sim)));

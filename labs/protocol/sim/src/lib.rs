@@ -1,18 +1,16 @@
 //! Tests any protocol in the simulation. A [`Test`] tells a story with a [`Cluster`], and [`Rule`]s
-//! judge its [`Trace`]. A [`History`] checks that clients' operations are linearizable with respect
-//! to a [`Model`].
+//! judge its [`Trace`]. [`linearizable`] checks the clients' operations against a [`Model`].
 //!
 //! The test program is the same as for the labs, so seeds, `cargo labs` and the grader work
 //! unchanged.
 
 mod cluster;
-mod linearizability;
 mod recorder;
 mod test;
 mod verdicts;
 
 pub use cluster::Cluster;
 pub use labrpc_sim::{Link, Sim};
-pub use linearizability::{History, Model, Outcome};
 pub use protocol::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};
+pub use protocol::{History, Model, Outcome, linearizable};
 pub use test::{Test, main};

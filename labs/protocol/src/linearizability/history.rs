@@ -1,0 +1,52 @@
+//! Keeps a simulated run's operations in memory, for models whose calls cannot be serialized.
+
+use super::recorded::{describe_call, describe_outcome, log};
+use super::verdict::{Operation, judge};
+use super::{Model, Outcome};
+use labrpc::Recorder;
+use labrpc::schema::Fields;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use tracecheck_rules::Violation;
+
+/// The clients' operations on one object. Clones refer to the same history.
+///
+/// Prefer [`Node::record`](crate::Node::record), which also works over TCP.
+#[derive(Clone)]
+pub struct History<M: Model> {
+    initial: M,
+    operations: Rc<RefCell<Vec<Operation<M>>>>,
+    clock: Rc<Cell<usize>>,
+    recorder: Rc<dyn Fn() -> Recorder>,
+}
+
+impl<M: Model> History<M> {
+    #[doc(hidden)]
+    pub fn new(initial: M, recorder: Rc<dyn Fn() -> Recorder>) -> History<M> {
+        History { initial, operations: Rc::default(), clock: Rc::default(), recorder }
+    }
+
+    /// Runs `operation`, which performs `call`. If it never returns, its outcome is unknown.
+    pub async fn record(
+        &self,
+        call: M::Call,
+        operation: impl Future<Output = Outcome<M::Output>>,
+    ) -> Outcome<M::Output> {
+        let recorder = (self.recorder)();
+        let log =
+            |name| (self.clock.replace(self.clock.get() + 1), log(&recorder, name, Fields::new()));
+        let index = self.operations.borrow().len();
+        let text = format!("{call:?}");
+        let invoked = log(describe_call(&text));
+        self.operations.borrow_mut().push(Operation { call, invoked, response: None });
+        let outcome = operation.await;
+        let returned = log(describe_outcome(&text, &outcome));
+        self.operations.borrow_mut()[index].response = Some((returned, outcome.clone()));
+        outcome
+    }
+
+    #[doc(hidden)]
+    pub fn judge(&self) -> Result<usize, Violation> {
+        judge(&self.initial, &self.operations.borrow())
+    }
+}
