@@ -94,6 +94,7 @@ fn manifest(kit_manifest: &[u8]) -> String {
     };
     let packages = kit["profile"]["dev"]["package"].as_table_mut().expect("it is a table");
     packages.retain(|name, _| is_third_party(name));
+    kit["profile"]["dev"]["opt-level"] = toml_edit::value(0);
     kit.retain(|key, _| key == "profile");
     format!("{MANIFEST}{kit}")
 }

@@ -268,6 +268,21 @@ fn cargo_test_covers_all_packages_except_the_operator() {
     assert_eq!(Vec::from_iter(&members - &tested), ["kvserver/operator"]);
 }
 
+/// A crate that is not listed would be optimised like a project, and slow down the first build.
+#[test]
+fn every_crate_of_the_kit_has_its_own_profile() {
+    let manifest = String::from_utf8_lossy(&files()["Cargo.toml"]).into_owned();
+    let mut problems = Vec::new();
+    for Package { name, manifest_path, .. } in packages() {
+        let is_kit = LAYERS.iter().any(|layer| manifest_path.starts_with(root().join(layer)));
+        if is_kit && !manifest.contains(&format!("\n{name} = {{ opt-level = ")) {
+            problems
+                .push(format!("{name} has no opt-level in [profile.dev.package] of Cargo.toml"));
+        }
+    }
+    assert_no_problems(problems);
+}
+
 /// Returns the dependencies of the selected packages, with their features.
 fn cargo_tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
     let tree = cargo::command()

@@ -129,7 +129,7 @@ fn workspace_manifest(
         }
     }
     // Profile settings for students' crates would match no package here, and cargo would warn about
-    // them in every build.
+    // them in every build. So would most that only repeat those for "*", which covers the starter.
     let student_packages: BTreeSet<&str> = kit
         .student_files
         .files()
@@ -140,7 +140,12 @@ fn workspace_manifest(
         .get_mut("profile")
         .and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
     if let Some(settings) = settings.and_then(Item::as_table_mut) {
-        settings.retain(|package, _| !student_packages.contains(package));
+        settings.retain(|package, settings| {
+            let is_needed = package == "*"
+                || PACKAGES.iter().any(|folder| folder.rsplit('/').next() == Some(package))
+                || settings.get("opt-level").and_then(Item::as_integer) != Some(0);
+            is_needed && !student_packages.contains(package)
+        });
     }
     manifest.to_string()
 }
