@@ -45,7 +45,7 @@ impl Trace {
 /// The fields of a `tracing` event or span: numbers, booleans and strings, by name.
 pub type Fields = std::collections::BTreeMap<String, serde_json::Value>;
 
-/// Formats fields as `commit=true txn=7`.
+/// Formats fields as `commit=true txn=7`. Omits the kit's own, whose names start with `raftlab::`.
 pub fn format_fields(fields: &Fields) -> String {
     let format = |(name, value): (&String, &serde_json::Value)| match value.as_str() {
         Some(text) if !text.is_empty() => format!("{name}={text}"),

@@ -219,7 +219,7 @@ fn client(cluster: &Cluster, delay: u64, operations: Vec<(Call, Option<Outcome<V
     });
 }
 
-/// Judges the records node by node, which is a causal order if there are no messages.
+/// Judges the records node by node, which is a valid causal order without messages.
 fn case(test: Test, report: &'static [&'static str]) -> Case {
     let rule = Rule::named("lists", "The lists are linearizable.").check(|trace| {
         let mut records = trace.records.to_vec();

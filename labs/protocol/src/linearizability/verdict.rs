@@ -161,10 +161,11 @@ fn report<M: Model>(
     let fact = format!("{}'s {call:?} returned {output:?}", at.node);
     let scope = key.map(|key| format!(" on key `{key}`")).unwrap_or_default();
     if *is_undecided {
+        let hint = if scope.is_empty() { " For a map, implement `Model::key`." } else { "" };
         let message = format!(
             "the search gave up before it found an order of the operations{scope} in which {fact} \
-             ({at}). Check that result. If it is right, use fewer clients, retry operations until \
-             their outcome is known, or implement `Model::key`."
+             ({at}). Check that result. If it is right, use fewer clients, or retry operations \
+             until their outcome is known.{hint}"
         );
         return (rank, Violation::undecided(message));
     }
