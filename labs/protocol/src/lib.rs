@@ -10,6 +10,7 @@
 mod calls;
 mod deadline;
 mod events;
+mod linearizability;
 mod node;
 mod program;
 mod record;
@@ -19,6 +20,7 @@ pub use calls::{MAX_MESSAGE_CHARS, Network, Stub};
 pub use deadline::{CALL_TIMEOUT, context};
 pub use events::{header, install_subscriber, record_with};
 pub use labrpc::schema::{Node as NodeId, Server};
+pub use linearizability::{History, Model, Outcome, linearizable};
 pub use node::{Environment, Node};
 pub use program::{main, main_with_rules};
 pub use tracecheck_rules::{

@@ -48,14 +48,15 @@ pub type Fields = std::collections::BTreeMap<String, serde_json::Value>;
 /// The field that has the level of a `tracing` event, such as `WARN`. It is left out for `INFO`.
 pub const LEVEL_FIELD: &str = "raftlab::level";
 
-/// Formats fields as `commit=true txn=7`, followed by the level, such as `[WARN]`.
+/// Formats fields as `commit=true txn=7`, followed by the level, such as `[WARN]`. Omits the
+/// kit's other fields, whose names also start with `raftlab::`.
 pub fn format_fields(fields: &Fields) -> String {
     let format = |(name, value): (&String, &serde_json::Value)| match value.as_str() {
         Some(text) if !text.is_empty() => format!("{name}={text}"),
         _ => format!("{name}={value}"),
     };
     let level = fields.get(LEVEL_FIELD).and_then(|level| Some(format!("[{}]", level.as_str()?)));
-    let others = fields.iter().filter(|(name, _)| *name != LEVEL_FIELD);
+    let others = fields.iter().filter(|(name, _)| !name.starts_with("raftlab::"));
     others.map(format).chain(level).collect::<Vec<_>>().join(" ")
 }
 

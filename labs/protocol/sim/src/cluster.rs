@@ -1,12 +1,10 @@
 //! The simulated cluster of one run, as its test controls it.
 
-use crate::linearizability::{History, Model};
 use adversary::{Adversary, FaultModel, Target};
 use labrpc::schema::{self, Event, Fields, Server};
 use labrpc::{Handler, Wire};
 use labrpc_sim::{Describe, Sim};
-use protocol::Violation;
-use protocol::{Network, Node};
+use protocol::{History, Model, Network, Node, Violation};
 use scenario::{ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,7 +170,7 @@ impl Cluster {
     }
 
     /// Returns a history for the clients' operations. The run fails unless it is linearizable with
-    /// respect to `model`.
+    /// respect to `model`. Prefer [`Node::record`], which also works over TCP.
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
         let history = History::new(model, Rc::new(move || sim.current_recorder()));
