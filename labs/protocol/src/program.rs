@@ -36,6 +36,8 @@ enum Error {
     Trace(PathBuf, io::Error),
     #[error(transparent)]
     Disk(#[from] OpenError),
+    #[error("{0} has stopped: a task panicked. See the message above")]
+    Panic(schema::Node),
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
 }
@@ -100,14 +102,15 @@ fn run(
     let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
     let run_node = async {
         let network = TcpNetwork::start(id, addresses).await?;
-        let node = Node::start(host, Rc::new(disk), Rc::new(network), servers);
+        let node = Node::start(host.clone(), Rc::new(disk), Rc::new(network), servers);
         if id.server().is_none() {
             client(node).await;
             return Ok(());
         }
         server(node.clone());
-        // The node keeps its listener open.
-        std::future::pending().await
+        // Only a library's task, such as Raft's, ends the host. Its panic has been printed.
+        host.ended().await;
+        Err(Error::Panic(id))
     };
     record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
 }

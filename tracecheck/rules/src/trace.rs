@@ -98,6 +98,9 @@ pub struct Trace<'a> {
     pub(crate) missing_record: Option<Stamp>,
     /// The names that the current rule has looked for.
     lookups: Mutex<BTreeSet<String>>,
+    /// The models whose operations a rule has checked.
+    #[doc(hidden)]
+    pub checked_models: Mutex<BTreeSet<&'static str>>,
 }
 
 impl<'a> Trace<'a> {
@@ -141,8 +144,8 @@ impl<'a> Trace<'a> {
                 _ => {}
             }
         }
-        let lookups = Mutex::default();
-        Trace { records, servers, events, is_complete, order, gone, missing_record, lookups }
+        let (lookups, checked_models) = Default::default();
+        Trace { records, servers, events, is_complete, order, gone, missing_record, lookups, checked_models }
     }
 
     /// Returns the events with this name.

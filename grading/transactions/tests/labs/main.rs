@@ -1,6 +1,7 @@
 //! The rules and the tests of transactions across shards.
 
-use protocol_sim::{Cluster, Model, Outcome, Rule, Test, Trace, Violation, event};
+use protocol::Node;
+use protocol_sim::{Cluster, Model, Outcome, Rule, Test, Trace, Violation, event, linearizable};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -26,8 +27,9 @@ fn main() -> ExitCode {
             .per(&["txn", "shard"])
             .eventually("Prepared", "Finished"),
         Rule::named("progress", "Once the faults have ended, a transaction on its own commits.")
-            .per(&["node"])
-            .eventually("Audit began", "Audit committed"),
+            .leads_to("Audit began", "Audit committed"),
+        Rule::named("strict-serializability", "Each transaction takes effect at one instant.")
+            .check(linearizable(Accounts::default())),
     ];
     let tests = vec![
         Test::new("transactions_01_faults", "The adversary attacks all groups.", faults),
@@ -82,23 +84,22 @@ impl Model for Accounts {
     }
 }
 
+/// Runs a transaction, and returns whether it has committed.
+async fn run(node: &Node, bank: &Bank, txn: u64, changes: Amounts) -> bool {
+    let operation = async { bank.run(txn, &changes).await.map_or(Outcome::Failed, Outcome::Done) };
+    node.record::<Accounts>(changes.clone(), operation).await != Outcome::Failed
+}
+
 /// Three clients transfer money and read balances while `faults` runs. Then one reads all accounts.
 async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
-    let history = cluster.history(Accounts::default());
-    let run = async move |bank: &Bank, txn, changes: Amounts| {
-        let operation =
-            async { bank.run(txn, &changes).await.map_or(Outcome::Failed, Outcome::Done) };
-        history.record(changes.clone(), operation).await != Outcome::Failed
-    };
     for first_txn in [100, 200, 300] {
-        let run = run.clone();
         cluster.client(async move |node| {
             let bank = Bank::connect(&node);
             for txn in first_txn..first_txn + 20 {
                 let from = node.random(0..=ACCOUNTS - 1);
                 let to = (from + node.random(1..=ACCOUNTS - 1)) % ACCOUNTS;
                 let amount = node.random(0..=90).saturating_sub(30) as i64;
-                run(&bank, txn, [(from as u8, -amount), (to as u8, amount)].into()).await;
+                run(&node, &bank, txn, [(from as u8, -amount), (to as u8, amount)].into()).await;
                 sleep(Duration::from_millis(node.random(0..=400))).await;
             }
         });
@@ -108,7 +109,7 @@ async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
         info!("Audit began");
         let bank = Bank::connect(&node);
         for txn in 1000..1060 {
-            if run(&bank, txn, (0..ACCOUNTS as u8).map(|account| (account, 0)).collect()).await {
+            if run(&node, &bank, txn, (0..ACCOUNTS as u8).map(|account| (account, 0)).collect()).await {
                 return info!("Audit committed");
             }
             sleep(Duration::from_millis(500)).await;

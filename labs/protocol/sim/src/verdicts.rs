@@ -5,7 +5,7 @@ use labrpc::schema::Event;
 use protocol::{Rule, Trace, Violation};
 use scenario::{Ending, Run, catch_panic};
 use std::sync::LazyLock;
-use tracecheck::RuleInfo;
+use tracecheck::{RuleInfo, Verdict};
 use tracecheck_rules::recorded::{RULES, function_in_tests, rules_event};
 
 pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
@@ -35,6 +35,12 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], histories: &Histories) 
             Err(panic) => blame("model", panic),
         };
         run.verdicts.push(&LINEARIZABILITY, trace.verdict(&LINEARIZABILITY, result));
+    }
+    if let Some(model) = protocol::unchecked_model(&trace) {
+        let reason = format!(
+            "no rule checks the operations of `{model}`. Add one with `.check(linearizable(…))`."
+        );
+        run.verdicts.push(&LINEARIZABILITY, Verdict::Unknown(reason));
     }
     if !histories.borrow().is_empty() {
         declare_linearizability(run, rules);

@@ -8,7 +8,7 @@ mod search;
 mod verdict;
 
 pub use history::History;
-pub use recorded::linearizable;
+pub use recorded::{linearizable, unchecked_model};
 
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;

@@ -69,7 +69,19 @@ pub fn linearizable<M>(initial: M) -> impl Fn(&Trace<'_>) -> Result<usize, Viola
 where
     M: Model<Call: DeserializeOwned, Output: DeserializeOwned> + Send + Sync,
 {
-    move |trace| judge(&initial, &read_operations(trace.records)?)
+    move |trace| {
+        trace.checked_models.lock().expect("no holder panics").insert(type_name::<M>());
+        judge(&initial, &read_operations(trace.records)?)
+    }
+}
+
+/// Returns a model that has operations in the trace, although no rule has checked them.
+pub fn unchecked_model<'a>(trace: &Trace<'a>) -> Option<&'a str> {
+    let checked = trace.checked_models.lock().expect("no holder panics");
+    trace.records.iter().find_map(|record| {
+        let Event::Logged { fields, .. } = &record.event else { return None };
+        fields.get(MODEL_FIELD)?.as_str().filter(|model| !checked.contains(model))
+    })
 }
 
 fn read_operations<M>(records: &[Record]) -> Result<Vec<Operation<M>>, Violation>
