@@ -40,7 +40,7 @@ pub use host::Host;
 pub use jsonl::{JsonLines, emit};
 pub use packet::{Packet, decode, encode};
 pub use printed::{PrintHook, offer_prints, print};
-pub use recorder::{Recorder, Sink};
+pub use recorder::{Recorder, Sink, current_cause, with_cause, with_cause_sync};
 pub use serve::{
     Handler, Incoming, ServiceHandler, allow_delayed_reply, context, incoming, refuse,
     reply_with_stamp,

@@ -1,5 +1,6 @@
 //! The recorder: gives every event a stamp, and passes it to the trace.
 
+use portable_tokio::world::ORIGIN;
 use std::cell::Cell;
 use std::rc::Rc;
 use tracecheck_schema::{Event, Node, Record, Stamp, State};
@@ -14,6 +15,23 @@ pub trait Sink {
 
     /// Returns whether records are stored at all. Stamps are assigned either way.
     fn keeps(&self) -> bool;
+}
+
+/// Makes `cause` the cause of the `tracing` events, calls and printed lines of `work`, and of the
+/// tasks that it spawns. Time cannot tell them apart from other work on the same node.
+pub fn with_cause<F: Future>(cause: Stamp, work: F) -> impl Future<Output = F::Output> {
+    ORIGIN.scope(Some(Rc::new(cause)), work)
+}
+
+/// Works like [`with_cause`], for a function. The cause may be on another node, for example the
+/// request behind a log entry.
+pub fn with_cause_sync<T>(cause: Stamp, work: impl FnOnce() -> T) -> T {
+    ORIGIN.sync_scope(Some(Rc::new(cause)), work)
+}
+
+/// Returns the cause of the running code; see [`with_cause`].
+pub fn current_cause() -> Option<Stamp> {
+    ORIGIN.try_get().ok()??.downcast_ref().copied()
 }
 
 /// Records the events of one incarnation of a node.
@@ -42,6 +60,15 @@ impl Recorder {
         self.seq.set(self.seq.get() + 1);
         let at = self.stamp();
         if self.sink.keeps() {
+            let cause = match event {
+                Event::Logged { .. }
+                | Event::SpanStart { .. }
+                | Event::SpanEnd { .. }
+                | Event::Published { .. }
+                | Event::RpcSend { .. }
+                | Event::Printed { .. } => cause.or_else(current_cause),
+                _ => cause,
+            };
             self.sink.take(Record {
                 at,
                 t_ns: self.sink.now_ns(),

@@ -13,7 +13,7 @@ pub use real::task::coop::{consume_budget, unconstrained};
 pub use real::task::{LocalKey, coop, futures, yield_now};
 pub use set::JoinSet;
 
-use crate::world::{Refused, current_node};
+use crate::world::{ORIGIN, Refused, current_node};
 use std::future::Future;
 use std::panic::Location;
 
@@ -28,6 +28,7 @@ where
     F: Future + 'static,
     F::Output: 'static,
 {
+    let future = ORIGIN.scope(ORIGIN.try_get().ok().flatten(), future);
     match current_node() {
         Some(node) => handle::spawn_on(&*node, future),
         None => JoinHandle::real(real::task::spawn_local(future)),

@@ -4,6 +4,7 @@
 //! Each thread has its own current node, so simulations on several threads do not affect each
 //! other. Timers and tasks never store a node, but look up the current one each time.
 
+use std::any::Any;
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
 use std::future::Future;
@@ -55,6 +56,11 @@ impl fmt::Display for Refused {
 
 thread_local! {
     static CURRENT_NODE: RefCell<Option<Rc<dyn Node>>> = const { RefCell::new(None) };
+}
+
+real::task_local! {
+    /// What the running code works for, such as a request. A spawned task inherits it.
+    pub static ORIGIN: Option<Rc<dyn Any>>;
 }
 
 /// Sets this thread's current node (`None` for the real system), and returns the previous one. A

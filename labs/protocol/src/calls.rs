@@ -147,14 +147,13 @@ where
                 is_reply: false,
                 text: summarize(&request),
             };
-            recorder.record(event, None, packet.stamp);
-            let response = service
-                .serve(labrpc::context(), request)
-                .instrument(events::continue_span(span))
-                .await?;
+            let received = recorder.record(event, None, packet.stamp);
+            let handler =
+                service.serve(labrpc::context(), request).instrument(events::continue_span(span));
+            let response = labrpc::with_cause(received, handler).await?;
             let event =
                 Event::RpcSend { to: from, method, is_reply: true, text: summarize(&response) };
-            let stamp = Some(recorder.record(event, None, None));
+            let stamp = Some(recorder.record(event, None, Some(received)));
             Ok(Packet { from: recorder.node(), stamp, body: encode(&response) })
         })
     }

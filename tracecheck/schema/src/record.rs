@@ -48,6 +48,7 @@ pub struct Record {
     pub state: Option<State>,
     /// For received messages: the sender's last record before the message was sent. For the answer
     /// to a read or a membership change: the server's own last record before the request arrived.
+    /// In a user's protocol, for what a handler or its tasks record: the arrival of the request.
     pub cause: Option<Stamp>,
     /// The vector clock, if the recorder writes one. For each node, it counts the records (across
     /// all incarnations) that happened before this record, including this record itself. Sorted by

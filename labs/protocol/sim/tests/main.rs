@@ -2,6 +2,7 @@
 //!
 //! The program starts itself for each [`Case`], and then is that project's test program.
 
+mod causes;
 mod faults;
 mod libraries;
 mod models;
@@ -51,7 +52,7 @@ fn ms(count: u64) -> Duration {
 }
 
 fn main() -> ExitCode {
-    let modules = [faults::cases, libraries::cases, models::cases, rules::cases];
+    let modules = [causes::cases, faults::cases, libraries::cases, models::cases, rules::cases];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
     if let Ok(name) = std::env::var(CASE_VARIABLE) {
         let case = cases.find(|case| case.test.name() == name).expect("the case exists");
