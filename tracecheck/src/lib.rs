@@ -15,6 +15,7 @@ mod deprecated;
 mod explain;
 mod judge_text;
 mod phrase;
+mod stopwatch;
 
 pub mod columns;
 pub mod linear;
@@ -28,7 +29,8 @@ pub mod view;
 pub use columns::{ColumnOptions, columns};
 pub use explain::{explain_violation, explain_violation_with};
 pub use judge_text::judge_text;
-pub use phrase::phrase;
+pub use phrase::{is_rule_declaration, phrase};
+pub use stopwatch::Stopwatch;
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, Offline, Overall, RuleInfo, UnknownRule, Verdict, Verdicts,

@@ -7,10 +7,18 @@
 //! The spans are derived from events that the servers already record. Instrumenting every server
 //! separately would yield less information and slow down every request. A user's own protocol is
 //! exported with its `tracing` spans and events.
+//!
+//! - Choice: IDs are hashes of the whole run, so its files must be exported together.
+//! - Reason: a collector merges spans with the same trace ID, and neither the seed nor the header
+//!   identifies a run: the code may have changed, and real runs have no seed.
+//! - Rejected: random IDs, because the same input must give the same bytes.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracecheck_schema::{Event, Fields, Index, KvOutcome, Node, Op, Record, Server, Stamp};
+use tracecheck_schema::{
+    Event, Fields, Index, KvOutcome, Node, Op, Record, RunId, Server, Stamp, write_record,
+};
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// OTLP span kinds.
 const INTERNAL: u8 = 1;
@@ -34,6 +42,8 @@ pub struct Spans {
     /// The `tracing` spans, by their first record.
     traced_spans: BTreeMap<Stamp, message::Span>,
     last_ns: u64,
+    /// The hash of the run so far.
+    run_hash: Xxh3Default,
 }
 
 struct Span {
@@ -49,8 +59,19 @@ struct Span {
 }
 
 impl Spans {
+    /// Like `default`, but the IDs also differ from those of another run with the same records.
+    pub fn of_run(run: &RunId) -> Spans {
+        let mut spans = Spans::default();
+        spans.run_hash.update(format!("{} {}\n", run.seed, run.name).as_bytes());
+        spans
+    }
+
     /// Adds the next record.
     pub fn record(&mut self, record: &Record) {
+        let mut line = Vec::new();
+        write_record(record, &mut line);
+        self.run_hash.update(&line);
+
         let node = record.at.node;
         let now = record.t_ns;
         self.last_ns = self.last_ns.max(now);
@@ -114,8 +135,9 @@ impl Spans {
                 if let Some(traced) = self.traced_spans.get_mut(span) {
                     let mut attributes = message::Attribute::all(fields);
                     // A handler without a span of its own records its events in the caller's.
+                    // OTLP requires unique keys.
                     attributes.extend(
-                        (span.node != node)
+                        (span.node != node && !fields.contains_key("node"))
                             .then(|| message::Attribute::new("node", node.to_string())),
                     );
                     traced.events.push(message::Event {
@@ -220,6 +242,9 @@ impl Spans {
         for (start, span) in self.traced_spans {
             nodes.entry(start.node).or_default().push(span);
         }
+        for span in nodes.values_mut().flatten() {
+            span.make_ids_unique(self.run_hash.digest128());
+        }
         let resource_spans =
             nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
         let message = message::Message { resource_spans: resource_spans.collect() };
@@ -239,8 +264,7 @@ impl Spans {
             _ => None,
         };
         message::Span {
-            // The trace ID is derived from the operation, so it is the same on all nodes. It must
-            // not be 0.
+            // The trace ID is derived from the operation, so it is the same on all nodes.
             trace_id: format!("{:016x}{:016x}", u64::from(span.op.client_id) + 1, span.op.op_id),
             span_id: id_of(index),
             parent_span_id: span.parent.map(id_of).unwrap_or_default(),
@@ -261,6 +285,7 @@ impl Spans {
 /// The parts of OTLP/JSON that are used here.
 mod message {
     use super::{Fields, Node, Serialize};
+    use xxhash_rust::xxh3::xxh3_128;
 
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
@@ -306,6 +331,20 @@ mod message {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub(super) events: Vec<Event>,
         pub(super) status: Status,
+    }
+
+    impl Span {
+        /// Replaces IDs that are unique only within the run. OTLP requires 16 bytes for a trace and
+        /// 8 for a span, not all zero, and an empty parent for a root.
+        pub(super) fn make_ids_unique(&mut self, run_hash: u128) {
+            let hash = |id: &str| xxh3_128(&[&run_hash.to_le_bytes(), id.as_bytes()].concat());
+            self.trace_id = format!("{:032x}", hash(&self.trace_id).max(1));
+            for id in [&mut self.span_id, &mut self.parent_span_id] {
+                if !id.is_empty() {
+                    *id = format!("{:016x}", (hash(id) as u64).max(1));
+                }
+            }
+        }
     }
 
     #[derive(Serialize)]

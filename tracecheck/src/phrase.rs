@@ -119,6 +119,11 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
     })
 }
 
+/// Whether a record only declares a project's rules, and so is not part of the run's story.
+pub fn is_rule_declaration(record: &Record) -> bool {
+    matches!(&record.event, Event::Logged { name, .. } if name.starts_with("raftlab::rule"))
+}
+
 /// Describes the events of a user's protocol.
 fn protocol_phrase(event: &Event) -> Option<String> {
     let format_message = |method: &str, is_reply: bool, text: &str| match text {

@@ -159,6 +159,23 @@ fn several_files_produce_one_page() {
     }
 }
 
+#[test]
+fn the_log_and_the_statistics_of_a_real_run_count_from_its_start() {
+    let cli = Cli::new();
+    let script = killed().on_real_clocks();
+    split(&cli, &script);
+    let times = |arguments: &[&str]| -> Vec<f64> {
+        let log = cli.run(&[&["log", "--all"], arguments].concat()).out;
+        log.lines().filter_map(|line| line.get(..9)?.trim().parse().ok()).collect()
+    };
+    assert_eq!(times(&["*.jsonl", "--from", "0.002", "--to", "0.004"]), [0.002, 0.003, 0.004]);
+    assert_eq!(times(&["*.jsonl", "--to", "1800000000.0025"]), [0.0, 0.001]);
+    let without_s2 = times(&["s1-*", "s3-*", "run-*"]);
+    assert!(without_s2.len() > 10 && without_s2.is_sorted(), "{without_s2:?}");
+    let stats = &cli.run(&["stats", "--merge", "--format", "json", "*.jsonl"]).json()[0]["stats"];
+    assert_eq!(stats["endNs"], (script.records.len() - 1) * 1_000_000);
+}
+
 /// A disk may contain writes that the process did not record before it was killed.
 #[test]
 fn unrecorded_writes_on_disk_are_not_violations() {

@@ -1,6 +1,9 @@
 //! OpenTelemetry spans: one put, from the client through a forwarding server to the disks.
 
+use crate::command::Cli;
+use crate::script::Script;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use tracecheck::otlp::Spans;
 use tracecheck_schema::{EntryId, Event, KvCall, KvOutcome, Node, Op, Record, Server, Stamp};
 
@@ -85,4 +88,31 @@ fn the_spans_of_a_put_form_one_tree() {
         make_row("put a = \"b\"", "c1", "", 12),
     ];
     assert_eq!(tree(&message), expected);
+}
+
+#[test]
+fn only_exports_of_the_same_run_share_ids() {
+    let cli = Cli::new();
+    let ids = |seed, name: &str| -> BTreeSet<String> {
+        let mut script = Script::of(2);
+        script.header.run.seed = seed;
+        script.each(events(), |script, (node, event)| script.emit(node, event));
+        let span = |parent| Event::SpanStart { name: name.to_owned(), fields: [].into(), parent };
+        let root = script.emit(Node::Client(1), span(None)).last().at;
+        cli.file("run.jsonl", script.emit(Server(2), span(Some(root))).text());
+        let output = cli.file("spans.json", "");
+        assert_eq!(cli.run(&["export", "run.jsonl", "--for", "otlp", "-o", &output]).code, 0);
+        let text = std::fs::read_to_string(output).expect("the export exists");
+        text.split("Id\":\"")
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next())
+            .filter(|id| !id.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    let first = ids(1, "put");
+    let count_of = |digits| first.iter().filter(|id| id.len() == digits).count();
+    assert_eq!([count_of(32), count_of(16), first.len()], [2, 7, 9], "two trees, seven spans");
+    assert_eq!(first, ids(1, "put"));
+    assert!(first.is_disjoint(&ids(2, "put")) && first.is_disjoint(&ids(1, "other code")));
 }

@@ -20,7 +20,7 @@ use tracecheck_schema::{Action, Durability, Index, Node, Record, Term};
 pub(super) struct Data {
     file: String,
     run: String,
-    seed: String,
+    seed: Option<String>,
     kit: String,
     /// Whether a write must reach the disk before it counts.
     disks: bool,
@@ -58,7 +58,7 @@ pub(super) struct Data {
 }
 
 impl Data {
-    pub(super) fn new(view: View, file: &str, cut: Option<&str>) -> Data {
+    pub(super) fn new(view: View, file: &str, cut: Option<&str>, has_seed: bool) -> Data {
         let View {
             header,
             verdicts,
@@ -94,7 +94,7 @@ impl Data {
             file: file.to_owned(),
             run: header.run.name,
             // A string, because seeds can exceed JavaScript's safe integer range.
-            seed: header.run.seed.to_string(),
+            seed: has_seed.then(|| header.run.seed.to_string()),
             kit: header.kit,
             disks: header.durability == Durability::Real,
             scripted: header

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::join_and;
-use tracecheck_schema::{Event, Record, Server};
+use tracecheck_schema::{Event, Node, Record, Server};
 
 /// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -51,6 +51,12 @@ impl Faults {
             Event::Crash { server_id } => {
                 self.set(now, (server_id, Fault::Paused), None);
                 self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
+            }
+            Event::Logged { ref name, ref fields, .. } if name == "raftlab::gone" => {
+                let node = fields.get("server").and_then(|server| server.as_str()?.parse().ok());
+                if let Some(Node::Server(server)) = node {
+                    self.set(now, (server, Fault::Down), Some("gone for good".to_owned()));
+                }
             }
             Event::ServerStart { server_id } => self.set(now, (server_id, Fault::Down), None),
             Event::NodeStart {} => {

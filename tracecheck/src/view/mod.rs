@@ -26,7 +26,7 @@ mod protocol;
 mod shards;
 mod summary;
 
-use crate::{Verdicts, Violation};
+use crate::{Stopwatch, Verdicts, Violation, is_rule_declaration};
 use clients::Clients;
 use faults::Faults;
 use logs::Logs;
@@ -70,6 +70,7 @@ pub struct View {
     verdicts: Verdicts,
     violations: Vec<Violation>,
     options: Options,
+    stopwatch: Stopwatch,
     /// The record that the page must show; `None` once it has arrived, or if there is none.
     awaited_record: Option<Stamp>,
     records: VecDeque<Record>,
@@ -114,6 +115,7 @@ impl View {
             verdicts,
             violations,
             options: Options { limit: options.limit.max(1), ..options },
+            stopwatch: Stopwatch::default(),
             awaited_record,
             records: VecDeque::new(),
             left_out: (0, 0),
@@ -125,10 +127,15 @@ impl View {
 
     /// Adds the next record.
     pub fn push(&mut self, record: Record) {
+        let record = self.stopwatch.convert(record);
+        if is_rule_declaration(&record) && self.awaited_record != Some(record.at) {
+            return;
+        }
         self.clients.add(&record.event);
         self.shards.add(&record);
         let limit = self.options.limit;
-        if self.records.is_empty() && self.options.from.is_some_and(|from| record.t_ns < from) {
+        let from = self.options.from.map_or(0, |from| self.stopwatch.since_start(from));
+        if self.records.is_empty() && record.t_ns < from {
             return self.omit(&record);
         }
         if self.records.len() >= limit && self.awaited_record.is_none() {
@@ -162,8 +169,9 @@ impl View {
         let events = self.records.len();
         let omitted = self.left_out;
         let RunId { name, seed } = &self.header.run;
-        let title = if self.options.lines { name.clone() } else { format!("{name}, seed {seed}") };
-        let data = data::Data::new(self, file, cut);
+        let has_seed = !self.options.lines && !self.stopwatch.is_real();
+        let title = if has_seed { format!("{name}, seed {seed}") } else { name.clone() };
+        let data = data::Data::new(self, file, cut, has_seed);
         Page { html: page::html(&title, &data), events, left_out: omitted }
     }
 }

@@ -69,6 +69,14 @@ impl Script {
         self
     }
 
+    /// Counts the times from 1970, as real processes do.
+    pub(crate) fn on_real_clocks(mut self) -> Script {
+        for record in &mut self.records {
+            record.t_ns += 1_800_000_000_000_000_000;
+        }
+        self
+    }
+
     /// Marks this server as simulated by the test.
     pub(crate) fn scripted(mut self, number: u8) -> Script {
         self.header.scripted.push(Server(number));

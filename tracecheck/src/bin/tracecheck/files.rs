@@ -7,9 +7,11 @@
 
 use crate::Status;
 use crate::input;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::BufRead;
 use tracecheck::read::{Problem, ReadError, Reader};
 use tracecheck::schema::{Header, Node, Record};
+use tracecheck::sequence::Sequencer;
 
 /// The location of a record: the file number in the high bits, the line number in the low bits.
 pub(crate) type Location = u64;
@@ -47,6 +49,11 @@ pub(crate) struct Files {
 pub(crate) type InputError = (String, Status);
 
 impl Files {
+    /// Opens the file or the files of one run.
+    pub(crate) fn of_run(paths: &[String]) -> Result<(Header, Files), InputError> {
+        if let [path] = paths { Files::single(path) } else { Files::merged(paths) }
+    }
+
     /// Opens one file.
     pub(crate) fn single(path: &str) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: false, files: Vec::new(), notes: Vec::new() };
@@ -141,6 +148,35 @@ impl Files {
             }
             Err(input_error) => Some(Err(input_error)),
         }
+    }
+
+    /// Returns the records with causes before their effects, and an error last, if there is one.
+    pub(crate) fn in_causal_order(&mut self) -> impl Iterator<Item = Result<Record, InputError>> {
+        let mut recorded: BTreeSet<_> = self.files.iter().filter_map(|file| file.first).collect();
+        let mut sequencer = Some(Sequencer::new());
+        let mut ready = VecDeque::new();
+        std::iter::from_fn(move || {
+            while ready.is_empty() {
+                let open_sequencer = sequencer.as_mut()?;
+                let release = |cause, record| ready.push_back(Ok(Record { cause, ..record }));
+                match self.next_record() {
+                    Some(Ok((_, mut record))) => {
+                        // Waiting for a process without a file would hold back all later records.
+                        recorded.insert((record.at.node, record.at.inc));
+                        let cause = record.cause;
+                        record
+                            .cause
+                            .take_if(|at| self.merged && !recorded.contains(&(at.node, at.inc)));
+                        open_sequencer.push(cause, record, release);
+                    }
+                    end => {
+                        sequencer.take()?.finish(release);
+                        ready.extend(end.and_then(Result::err).map(Err));
+                    }
+                }
+            }
+            ready.pop_front()
+        })
     }
 
     /// Whether this file has records left and the files from its node's earlier incarnations are

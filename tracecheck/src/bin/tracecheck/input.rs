@@ -23,6 +23,15 @@ pub(crate) fn name(path: &str) -> &str {
     if path == "-" { "standard input" } else { path }
 }
 
+/// Returns the display name of the file or the files of one run.
+pub(crate) fn name_of_run(paths: &[String]) -> String {
+    let first = paths.first().map_or("", |path| name(path));
+    match paths.len() {
+        0 | 1 => first.to_owned(),
+        count => format!("{first} and {} more", count - 1),
+    }
+}
+
 /// Opens the input.
 pub(crate) fn open(path: &str) -> anyhow::Result<Box<dyn BufRead>> {
     if path == "-" {

@@ -4,16 +4,16 @@ use crate::Status;
 use crate::files::Files;
 use crate::output::{Output, print_error};
 use std::collections::{BTreeMap, BTreeSet};
-use tracecheck::ColumnOptions;
 use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
-use tracecheck::sequence::Sequencer;
+use tracecheck::{ColumnOptions, Stopwatch, is_rule_declaration};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Trace to print; `-` is standard input.
-    #[arg(value_name = "FILE")]
-    file: String,
+    /// Trace to print; `-` is standard input. Several traces are printed as one run, with one file
+    /// per process.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<String>,
     /// Show only these nodes, for example `s1,s2`.
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     node: Vec<Node>,
@@ -21,7 +21,7 @@ pub(crate) struct Args {
     #[arg(long, value_delimiter = ',', value_name = "TRACES",
           value_parser = ["strace", "ctrace", "etrace", "ltrace", "ktrace", "ntrace", "utrace"])]
     trace: Vec<String>,
-    /// Start at this time.
+    /// Start at this time since the start of the run.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Stop at this time.
@@ -52,8 +52,9 @@ struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    fn should_show(&mut self, record: &Record) -> bool {
+    fn should_show(&mut self, record: &Record, stopwatch: &Stopwatch) -> bool {
         let Args { trace, from, to, all, .. } = self.args;
+        let [from, to] = [from, to].map(|time| time.map(|time| stopwatch.since_start(time)));
         let selected = trace.is_empty()
             || trace.iter().any(|name| name == record.event.action().trace().name());
         let is_in_time_range =
@@ -64,7 +65,7 @@ impl Filter<'_> {
             }
             _ => true,
         };
-        if !(selected && is_in_time_range && involved_nodes) {
+        if !(selected && is_in_time_range && involved_nodes) || is_rule_declaration(record) {
             return false;
         }
         if *all || !self.is_heartbeat(record) {
@@ -105,7 +106,7 @@ impl Filter<'_> {
 }
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
-    let (header, mut files) = match Files::single(&args.file) {
+    let (header, mut files) = match Files::of_run(&args.files) {
         Ok(opened) => opened,
         Err((problem, status)) => {
             print_error(&problem);
@@ -125,20 +126,15 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let table = if args.node.is_empty() { table.with_clients_across() } else { table };
     let mut text = String::new();
     table.head(&mut text);
-    let mut show = |record: &Record, text: &mut String| {
-        if filter.should_show(record) {
-            table.row(record, text);
-        }
-    };
-    let mut sequencer = Sequencer::new();
+    let mut stopwatch = Stopwatch::default();
     let mut status = Status::Pass;
-    while let Some(next) = files.next_record() {
-        match next {
-            Ok((_, record)) => sequencer.push((), record, |(), record| show(&record, &mut text)),
+    for next in files.in_causal_order() {
+        match next.map(|record| stopwatch.convert(record)) {
+            Ok(record) if filter.should_show(&record, &stopwatch) => table.row(&record, &mut text),
+            Ok(_) => {}
             Err((problem, error_status)) => {
                 print_error(&problem);
                 status = error_status;
-                break;
             }
         }
         out.text(&text)?;
@@ -147,8 +143,10 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
             return Ok(status);
         }
     }
-    sequencer.finish(|(), record| show(&record, &mut text));
     out.text(&text)?;
+    for note in &files.notes {
+        print_error(note);
+    }
     if filter.hidden > 0 {
         out.line(&format!(
             "({} heartbeat records are hidden; use --all to show them)",

@@ -5,7 +5,6 @@ use crate::files::Files;
 use crate::output::{Output, print_error};
 use anyhow::Context;
 use tracecheck::schema::{SHARDS, Shard};
-use tracecheck::sequence::Sequencer;
 use tracecheck::story::Story;
 
 #[derive(clap::Args)]
@@ -33,18 +32,13 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         Err(problem) => return Ok(report_error(problem)),
     };
     let mut story = Story::new(args.shard, &[]);
-    let mut sequencer = Sequencer::new();
     let mut status = Status::Pass;
-    while let Some(next) = files.next_record() {
+    for next in files.in_causal_order() {
         match next {
-            Ok((_, record)) => sequencer.push((), record, |(), record| story.push(&record)),
-            Err(problem) => {
-                status = report_error(problem);
-                break;
-            }
+            Ok(record) => story.push(&record),
+            Err(problem) => status = report_error(problem),
         }
     }
-    sequencer.finish(|(), record| story.push(&record));
     anyhow::ensure!(
         !story.is_unsharded(),
         "{} has no shards: only lab 6 runs do. Use `tracecheck log`",

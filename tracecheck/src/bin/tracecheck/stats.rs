@@ -7,8 +7,8 @@ use crate::input;
 use crate::output::{Output, print_error};
 use raftlab_table::{Column, LEFT, RIGHT};
 use serde_json::json;
-use tracecheck::schema::{Action, Node, Record};
-use tracecheck::sequence::Sequencer;
+use tracecheck::Stopwatch;
+use tracecheck::schema::{Action, Node};
 use tracecheck::stats::{Gap, Operations, Reign, Stats};
 
 #[derive(clap::Args)]
@@ -16,6 +16,9 @@ pub(crate) struct Args {
     /// Traces to analyze; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
+    /// Analyze all files as one run, with one file per process.
+    #[arg(long)]
+    merge: bool,
     /// Output format: text, or one JSON object per line.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     format: Format,
@@ -26,9 +29,9 @@ const MAX_LEADERS_SHOWN: usize = 12;
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    for path in &args.files {
-        let name = input::name(path);
-        let (stats, input_error) = collect_stats(path);
+    for paths in args.files.chunks(if args.merge { args.files.len() } else { 1 }) {
+        let name = &input::name_of_run(paths);
+        let (stats, input_error) = collect_stats(paths);
         let (problem, file_status) = input_error.unzip();
         status = status.worst(file_status.unwrap_or(Status::Pass));
         if let Some(problem) = problem.as_ref().filter(|_| args.format == Format::Human) {
@@ -48,28 +51,25 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(status)
 }
 
-/// Collects statistics from as much of a file as can be read. Also returns the error if reading
+/// Collects statistics from as much of a run as can be read. Also returns the error if reading
 /// stopped early.
-fn collect_stats(path: &str) -> (Option<Stats>, Option<InputError>) {
-    let (header, mut files) = match Files::single(path) {
+fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
+    let (header, mut files) = match Files::of_run(paths) {
         Ok(opened) => opened,
         Err(input_error) => return (None, Some(input_error)),
     };
     let mut stats = Stats::new(header);
-    let mut sequencer = Sequencer::new();
+    let mut stopwatch = Stopwatch::default();
     let mut input_error = None;
-    while let Some(next) = files.next_record() {
+    for next in files.in_causal_order() {
         match next {
-            Ok((_, record)) => {
-                sequencer.push((), record, |(), record: Record| stats.observe(&record))
-            }
-            Err(error) => {
-                input_error = Some(error);
-                break;
-            }
+            Ok(record) => stats.observe(&stopwatch.convert(record)),
+            Err(error) => input_error = Some(error),
         }
     }
-    sequencer.finish(|(), record| stats.observe(&record));
+    for note in &files.notes {
+        print_error(note);
+    }
     (Some(stats), input_error)
 }
 

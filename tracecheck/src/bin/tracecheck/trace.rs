@@ -39,6 +39,9 @@ impl<'a> Trace<'a> {
             read.map_err(|error| {
                 (format!("cannot read standard input: {error}"), Status::Unreadable)
             })?;
+        } else if paths.iter().any(|path| path == "-") {
+            let reason = "cannot merge standard input with other traces; save it to a file first";
+            return Err((reason.to_owned(), Status::Unreadable));
         }
         Ok(trace)
     }
@@ -128,6 +131,12 @@ impl<'a> Trace<'a> {
         &self,
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
+        if let Some(merged) = self.merged() {
+            let (_, mut files) = merged?;
+            files.in_causal_order().try_for_each(|next| next.map(&mut on_record))?;
+            *self.notes.borrow_mut() = files.notes;
+            return Ok(None);
+        }
         let mut sequencer = Sequencer::new();
         let truncation = self.for_each_record(|_, record| {
             sequencer.push((), record, |(), record| on_record(record))

@@ -3,6 +3,7 @@
 
 use crate::Status;
 use crate::files::InputError;
+use crate::input::name_of_run;
 use crate::log::parse_time;
 use crate::output::{Output, print_error};
 use crate::trace::Trace;
@@ -120,7 +121,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
     }
     let mut view = View::new(&header, verdicts.clone(), violations, options);
     trace.for_each_in_causal_order(|record| view.push(record))?;
-    Ok((view.page(trace.name(), truncation.as_deref()), verdicts, truncation))
+    Ok((view.page(&name_of_run(&args.files), truncation.as_deref()), verdicts, truncation))
 }
 
 /// Creates the page for a history in a third-party format.
@@ -160,21 +161,25 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     let is_otlp = args.r#for == ExportFormat::Otlp;
     let extension = if is_otlp { "otlp.json" } else { "shiviz.log" };
     let target = output_path(&args.files, args.output.as_deref(), extension)?;
-    let trace = match Trace::new(&args.files).and_then(|trace| trace.header().map(|_| trace)) {
-        Ok(trace) => trace,
+    let opened = Trace::new(&args.files).and_then(|trace| Ok((trace.header()?, trace)));
+    let (header, trace) = match opened {
+        Ok(opened) => opened,
         Err((problem, status)) => {
             print_error(&problem);
             return Ok(status);
         }
     };
     if is_otlp {
-        return export_spans(&trace, &target, out);
+        return export_spans(Spans::of_run(&header.run), &trace, &target, out);
     }
     let mut log =
         BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
     let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
     let read_result = trace.for_each_in_causal_order(|record| {
+        if tracecheck::is_rule_declaration(&record) {
+            return;
+        }
         records += 1;
         if written.is_ok() {
             written = log.write_all(shiviz.record(&record).as_bytes());
@@ -190,8 +195,12 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     Ok(report_truncation(&trace, read_result))
 }
 
-fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
-    let mut spans = Spans::default();
+fn export_spans(
+    mut spans: Spans,
+    trace: &Trace<'_>,
+    target: &Path,
+    out: &mut Output,
+) -> anyhow::Result<Status> {
     let read_result = trace.for_each_in_causal_order(|record| spans.record(&record));
     let (message, count) = spans.finish();
     fs::write(target, message).with_context(|| write_error_message(target))?;
@@ -214,6 +223,9 @@ fn report_truncation(
     trace: &Trace<'_>,
     read_result: Result<Option<String>, (String, Status)>,
 ) -> Status {
+    for note in trace.notes.borrow().iter() {
+        print_error(note);
+    }
     let cut = match read_result {
         Ok(cut) => cut.map(|cut| (format!("{}: {cut}", trace.name()), Status::Unknown)),
         Err(input_error) => Some(input_error),

@@ -57,10 +57,10 @@ function line(x1, y1, x2, y2) {
 }
 
 /** Writes text next to a mark of this width, hiding the lines behind it. Returns the left edge of the text. */
-function label(text, x, y, colour, mark) {
+function label(text, x, y, colour, mark, prefersLeft = false) {
   const width = pen.measureText(text).width, away = 5 + mark / 2;
   // If the text does not fit on the right, it goes on the left.
-  const left = x + away + width > sight.width - 4 && x > width + AXIS ? x - away - width : x + away;
+  const left = (prefersLeft || x + away + width > sight.width - 4) && x > width + AXIS ? x - away - width : x + away;
   pen.fillStyle = colours.paper;
   pen.globalAlpha *= 0.85;
   pen.fillRect(left - 2, y - 8, width + 4, 16);
@@ -241,7 +241,8 @@ function drawMessages(places) {
     const { sent, end, came, to } = message, till = end < 0 ? sent : end;
     if (at[sent] > bottom || at[till] < top - 2 || !places.has(node[sent]) || !places.has(to)) return false;
     if (chosen.mode !== "all" && records.heartbeat[came ? end : sent]) return false;
-    if (chosen.mode === "story" && !(hasRow[sent] && (hasRow[till] || !came))) return false;
+    const isInStory = isCall(sent) ? rows[rowOf(sent)]?.event === sent : hasRow[sent] && (hasRow[till] || !came);
+    if (chosen.mode === "story" && !isInStory) return false;
     return !isFiltered() || (passes(sent) && passes(till));
   };
   const few = [];
@@ -280,7 +281,7 @@ function drawCross(x, y, alpha) {
 
 function drawMessage({ sent, end, to, came }, places, near) {
   const x1 = places.get(node[sent]).x, x2 = places.get(to).x, y1 = toY(at[sent]);
-  const y2 = came ? toY(at[end]) : y1 + Math.min(16, sight.pitch);
+  const y2 = came ? toY(at[end]) : y1 + Math.min(isCall(sent) ? 4 : 16, sight.pitch);
   const close = near.has(end);
   pen.strokeStyle = pen.fillStyle = came ? (close ? colours.accent : colours.soft) : colours.bad;
   pen.lineWidth = close ? 2 : 1;

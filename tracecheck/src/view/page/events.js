@@ -15,12 +15,14 @@ function drawRow(row, places, legible) {
     pen.fillRect(AXIS, toY(row.y), sight.width - AXIS, row.height * sight.pitch);
     pen.globalAlpha = 1;
   }
+  const arrow = witness < 0 && isCall(i) && place?.sharers === 1 && drawn.find(({ sent }) => sent === i);
+  if (arrow) return legible && drawArrowName(arrow, x, y, places);
   drawMark(i, x, y, witness);
   if (!legible) return;
   const loud = witness >= 0 || EMPHASIZED.has(action(i)) || isHighlighted(i);
   pen.font = `${loud ? "600 " : ""}12.5px ${FONT}`;
   const text = lane[i] < 0 || place.sharers > 1 ? `${nodes[node[i]]}: ${phrase(i)}` : phrase(i);
-  const colour = isHighlighted(i) ? colours.accent : isArrow(i) ? colours.soft : colours.text;
+  const colour = isHighlighted(i) ? colours.accent : isArrow(i) || isCall(i) ? colours.soft : colours.text;
   const left = label(text, x, y, colour, marks.has(i) || witness >= 0 ? 18 : 8);
   if (witness < 0) return;
   const note = broken.witnesses.filter(([other]) => other === i).map(([, , words]) => words).join("; ");
@@ -28,6 +30,13 @@ function drawRow(row, places, legible) {
   pen.fillStyle = colours.bad;
   const room = sight.width - 6 - pen.measureText(note).width;
   pen.fillText(note, Math.max(AXIS, Math.min(left, room)), y + sight.pitch * 0.9);
+}
+
+/** Writes a call's method and arguments above the start of its arrow. If it was lost, also names the receiver. */
+function drawArrowName({ sent, to, came }, x, y, places) {
+  const text = phrase(sent).replace(/^→ \S+ /, "") + (came ? "" : ` to ${lanes[to]}`);
+  pen.font = `italic 11.5px ${FONT}`;
+  label(text, x, y - 8, colours.soft, 4, places.get(to).x < x);
 }
 
 /** Marks an event: a witness with its number, a new term with the term, and any other event with a dot. */

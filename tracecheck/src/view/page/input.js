@@ -25,7 +25,7 @@ const LEGEND = [
   ["t3", "the server's term changed to 3"],
   ["❶", "an event that shows the violation"],
   ["Client", "the line is thick while an operation is pending"],
-  ["Arrow", "a message; one that ends in a cross was lost"],
+  ["Arrow", "a message; one that ends in a cross was lost. A call of your own protocol has its method in italics"],
   ["Hatching", "diagonal: the server is down; horizontal: paused; dashed line: links are cut"],
   ["Faded", "events that cannot have led to the violation"],
 ];
@@ -131,18 +131,20 @@ function showFilters() {
   const terms = [...new Set(records.beliefs.map(([term]) => term))].filter(Boolean).sort((a, b) => a - b);
   const keys = [...new Set(data.clients.operations.map((op) => op.key))].filter(Boolean).sort();
   const clients = lanes.filter((name) => name.startsWith("c"));
-  const traces = isOwnProtocol ? ["utrace", "ntrace"]
+  const methods = [...new Set(methodOf)].filter(Boolean).sort();
+  const traces = isOwnProtocol ? [...new Set(records.action.map((_, i) => traceOf(i)))]
     : [...new Set(data.actions.map(([, trace]) => trace))].filter((trace) => trace !== "utrace");
   const fade = make("input", { type: "checkbox", checked: chosen.fade, onchange: (event) => { chosen.fade = event.target.checked; refresh(); } });
   const clear = () => {
-    Object.assign(chosen, { hidden: new Set(), traces: new Set(), term: "", key: "", client: "", shard: "" });
+    Object.assign(chosen, { hidden: new Set(), traces: new Set(), methods: new Set(), term: "", key: "", client: "", shard: "" });
     showFilters();
     updateRows();
   };
   fill(byId("filters"), checkboxes("Lanes", lanes.map((name, of) => [name, of]), chosen.hidden),
     checkboxes("Traces", traces.map((name) => [name, name]), chosen.traces),
+    methods.length ? checkboxes("Methods", methods.map((name) => [name, name]), chosen.methods) : null,
     make("fieldset", {}, make("legend", {}, "Only"), selection("term", terms, "term"), selection("key", keys, "key"), selection("client", clients, "client"),
-      selection("shard", groups.length ? SHARDS : [], "shard")),
+      selection("shard", isSharded ? SHARDS : [], "shard")),
     broken ? make("fieldset", {}, make("legend", {}, "Display"),
       make("label", {}, fade, " fade events that cannot have led to the violation")) : null,
     make("button", { onclick: clear }, "Clear filters"));

@@ -49,7 +49,13 @@ const SENDS = data.actions.map(([name]) => ["Send", "KvSend", "ShardSend", "RpcS
 })();
 
 /** Whether this is a run of a user's own protocol. */
-const isOwnProtocol = records.action.some((number) => data.actions[number][1] === "utrace");
+const isOwnProtocol = records.action.some((_, i) => traceOf(i) === "utrace" || isCall(i));
+
+/** Per record of such a run: the method of its call, or "". Everything that Raft does counts as one method. */
+const methodOf = Array.from({ length: isOwnProtocol ? count : 0 }, (_, i) => action(i).startsWith("Rpc")
+  ? JSON.parse(field(i, "method")) : records.belief[i] || action(i) === "Lost" ? "(Raft)" : "");
+/** Maps each record inside a span to the start of the outermost span. */
+const outermostSpan = new Map(data.spans);
 
 function isClient(of) { return lanes[of].startsWith("c"); }
 function action(i) { return data.actions[records.action[i]][0]; }
@@ -57,6 +63,8 @@ function traceOf(i) { return data.actions[records.action[i]][1]; }
 function phrase(i) { return records.phrases[records.phrase[i]]; }
 function isReceive(i) { return RECEIVES[records.action[i]]; }
 function isSend(i) { return SENDS[records.action[i]]; }
+/** Whether a record sends a request or a reply of a user's protocol. */
+function isCall(i) { return action(i) === "RpcSend"; }
 
 /** Returns the fields of a record's body as name-value pairs. */
 function fields(i) {
@@ -81,7 +89,7 @@ function effectsOf(i) {
 function effectsOfStep(i) {
   const effects = [];
   for (let j = step[i]; j < count && time[j] === time[i]; j++) if (step[j] === step[i]) effects.push(...effectsOf(j));
-  return [...new Set(effects)];
+  return [...new Set(effects)].filter((effect) => step[effect] !== step[i]);
 }
 
 /** Returns a record's stamp as the judge writes it: `s2#7`, or `s2.3#7` in the third incarnation. */
@@ -163,6 +171,17 @@ function pastOf(events) {
     if (cause[i] >= 0) upto[node[cause[i]]] = Math.max(upto[node[cause[i]]], cause[i]);
   }
   return past;
+}
+
+/** Returns 1 for a client's records, the calls to it, and what its requests caused: the records of their handlers, of the
+ * tasks that those spawned, and so on through further calls. Unlike `pastOf`, this ignores the order within a node. */
+function causedBy(client) {
+  const caused = new Uint8Array(count);
+  for (let i = 0; isOwnProtocol && i < count; i++) {
+    caused[i] = lanes[lane[i]] === client || (methodOf[i] !== "(Raft)" && caused[cause[i]]) || caused[outermostSpan.get(i)]
+      || (isCall(i) && field(i, "to") === `"${client}"`) ? 1 : 0;
+  }
+  return caused;
 }
 
 /** Every message: the record that sends it, the record that receives or loses it (-1 for none), the lane of its receiver,

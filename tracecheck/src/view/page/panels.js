@@ -9,20 +9,19 @@ function showVerdict() {
   const badge = { fail: broken && (failed ? "✗ failed" : `✗ ${broken.rule} violated`), pass: "✓ passed", unknown: "? unknown" }[overall];
   byId("verdict").className = overall;
   byId("verdict").textContent = badge;
-  const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. `
-    + (isOwnProtocol ? "Your own rules are checked by the test, not by this page." : "The other rules did not apply.");
+  const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. The other rules did not apply.`;
   byId("sentence").textContent = broken ? broken.sentence
     : overall === "pass" ? "Every rule held." : "No violation was found, but some rules could not be judged.";
   byId("expected").textContent = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
     : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1]}.`;
-  byId("rule").textContent = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says} (${broken.source})` : "";
+  byId("rule").textContent = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
   const turn = (by) => () => showViolation(all[(place + by + all.length) % all.length]);
   fill(byId("run"),
     ...(all.length > 1 ? [make("p", { className: "turn" },
       make("button", { onclick: turn(-1), ariaLabel: "Previous violation" }, "‹"),
       ` ${place + 1} of ${all.length} violations `,
       make("button", { onclick: turn(1), ariaLabel: "Next violation" }, "›"))] : []),
-    make("p", {}, make("b", {}, data.run), data.lines ? "" : `, seed ${data.seed}`),
+    make("p", {}, make("b", {}, data.run), data.seed === null ? "" : `, seed ${data.seed}`),
     make("p", { title: data.file }, `${data.file.split(/[\\/]/).pop()}, ${plural(count, "event")}`));
 }
 
@@ -62,7 +61,6 @@ function showEvent() {
 }
 
 const MAX_SPAN_EVENTS = 20;
-const outermostSpan = new Map(data.spans);
 
 /** Lists the events, on all nodes, of the outermost span around an event. */
 function operationOf(i) {
@@ -81,12 +79,12 @@ function showPublished(i) {
   const names = [...new Set(data.published.flatMap(([, fields]) => fields.map(([name]) => name)))];
   const row = (of) => {
     const [j, fields] = states.get(of) ?? [-1, new Map()];
-    const isOld = inLane[of].some((k) => k > j && k <= i && action(k) === "Crash");
+    const isOld = inLane[of].some((k) => k > j && k <= i && ["Crash", "NodeStart"].includes(action(k)));
     return make("tr", {}, make("th", { scope: "row" }, lanes[of]),
       ...faultAt(of, "down", i) ? [make("td", { colSpan: names.length, className: "soft" }, "down")]
         : names.map((name) => make("td", {}, isOld ? "" : fields.get(name) ?? "")));
   };
-  fill(byId("beliefs"), make("h2", {}, `Node states ${moment(i)}`),
+  fill(byId("published"), make("h2", {}, `Node states ${moment(i)}`),
     make("div", { className: "wide" }, make("table", {},
       make("thead", {}, make("tr", {}, ...["", ...names].map((text) => make("th", { scope: "col" }, text)))),
       make("tbody", {}, ...lanes.map((_, of) => of).filter((of) => !isClient(of) || states.has(of)).map(row)))));
@@ -103,15 +101,15 @@ function cellsAt(i, logs) {
 }
 
 function showBeliefs() {
-  const i = sight.cursor, servers = lanes.map((_, of) => of).filter((of) => !isClient(of));
-  if (data.published.length) return showPublished(i);
+  const i = sight.cursor, servers = lanes.map((_, of) => of).filter((of) => isOwnProtocol ? termParts[of].length : !isClient(of));
+  if (data.published.length) showPublished(i);
   if (!count || !records.beliefs.length) return fill(byId("beliefs"));
   const logs = new Map(servers.map((of) => [of, logOf(of, i)]));
   const indexes = cellsAt(i, [...logs.values()]);
   const row = (of) => {
     const now = belief(of, i), log = logs.get(of), down = faultAt(of, "down", i);
     const other = faultAt(of, "paused", i) ? "paused" : faultAt(of, "cut", i) ? "links cut" : "";
-    const role = down ? "down" : !hasBegun(of, i) ? "not started" : data.scripted.includes(of) ? "simulated by test"
+    const role = down ? "down" : !hasBegun(of, i) ? "not started" : data.scripted.includes(of) && !isOwnProtocol ? "simulated by test"
       : now ? ROLES[now.role] : "";
     const entries = indexes.length && log.last < indexes[0]
       ? [make("td", { colSpan: indexes.length, className: "soft" }, log.last ? `ends at ${log.last}` : "empty")]

@@ -5,8 +5,9 @@
 const chosen = {
   /** story: events that led to the violation; events: all except heartbeats and messages; all: every record. */
   mode: "events",
-  hidden: new Set(), traces: new Set(), term: "", key: "", client: "", shard: "",
-  fade: true,
+  hidden: new Set(), traces: new Set(), methods: new Set(), term: "", key: "", client: "", shard: "",
+  /** A user's rule may be about what did not happen, for a reason outside the witnesses' past. */
+  fade: !isOwnProtocol,
 };
 
 /** A row is an event or a fold, which hides the events from `from` (inclusive) to `to` (exclusive). */
@@ -23,27 +24,29 @@ let height = 0;
 let passed = 0;
 /** The folds that the user has opened, as ranges of events. */
 let opened = [];
+/** Per record: 1 if the chosen client caused it. */
+let followed = [];
 
 /** The diagram shows a gap if nothing happens for this many nanoseconds. */
 const GAP = 10e6;
 
 function isFiltered() {
-  return chosen.hidden.size + chosen.traces.size > 0 || chosen.term !== "" || chosen.key !== "" || chosen.client !== ""
+  return chosen.hidden.size + chosen.traces.size + chosen.methods.size > 0 || chosen.term !== "" || chosen.key !== "" || chosen.client !== ""
     || chosen.shard !== "";
 }
 
 function passes(i) {
   if (lane[i] >= 0 && chosen.hidden.has(lane[i])) return false;
-  if (chosen.traces.has(traceOf(i))) return false;
+  if (chosen.traces.has(traceOf(i)) || chosen.methods.has(methodOf[i])) return false;
   if (chosen.term !== "" && termOf(i) !== Number(chosen.term)) return false;
   if (chosen.key !== "" && !about(i).some((op) => op.key === chosen.key)) return false;
   if (chosen.shard !== "" && !isAboutShard(i, Number(chosen.shard))) return false;
-  return chosen.client === "" || nodes[node[i]] === chosen.client
+  return chosen.client === "" || nodes[node[i]] === chosen.client || followed[i] === 1
     || about(i).some((op) => `c${op.client}` === chosen.client);
 }
 
-/** Whether a record is drawn as an arrow. */
-function isArrow(i) { return isSend(i) || isReceive(i) || ["Lost", "RpcLost"].includes(action(i)); }
+/** Whether a record is drawn only as an arrow. A call also needs a row, for its name. */
+function isArrow(i) { return (isSend(i) && !isCall(i)) || isReceive(i) || ["Lost", "RpcLost"].includes(action(i)); }
 
 /** Returns the witnesses of a violation that are on the page. */
 function witnesses(broken) { return broken ? broken.witnesses.map(([i]) => i).filter((i) => i !== null) : []; }
@@ -110,6 +113,7 @@ function eventsWithRows(wanted, story) {
 
 /** Computes all rows. */
 function layOut(broken) {
+  followed = chosen.client === "" ? [] : causedBy(chosen.client);
   const forced = new Set(witnesses(broken)), story = chosen.mode === "story" ? storyOf(broken) : null;
   const wanted = (i) => forced.has(i) || chosen.mode === "all" || !(isArrow(i) || records.heartbeat[i]);
   const shown = eventsWithRows(wanted, story);
@@ -166,6 +170,9 @@ function placeRecords(place) {
     } else {
       const folded = next < rows.length && rows[next].from <= i;
       at[i] = next < rows.length ? rows[next].y + (folded ? 0.6 : 0) : height;
+      // Next to a gap, the record belongs on the side that is closer in time.
+      const above = rows[next - 1];
+      if (time[i] - time[above?.event] < time[rows[next]?.event] - time[i]) at[i] = above.y + above.height;
     }
   }
   const firstOf = new Map();

@@ -1,9 +1,11 @@
 // A sharded run: the servers' groups, the highlighted shard, and the table of who has which shard.
 
 const groups = data.shards.groups;
+/** A user's own protocol can have groups, but has no shards that the trace knows of. */
+const isSharded = groups.length > 0 && !isOwnProtocol;
 const SHARDS = Array.from({ length: 10 }, (_, shard) => shard);
 /** The highlighted shard, or null for none. */
-let highlighted = data.shards.focus;
+let highlighted = isSharded ? data.shards.focus : null;
 
 /** Whether a record names a shard, or an operation on one of its keys. */
 function isAboutShard(i, shard) {
@@ -64,7 +66,7 @@ function highlight(shard) {
 
 /** Shows which group has which shard at the cursor. */
 function showShards() {
-  if (!groups.length || !count) return fill(byId("shards"));
+  if (!isSharded || !count) return fill(byId("shards"));
   const i = sight.cursor, signs = { serving: "●", frozen: "❄", absent: "" };
   const head = (shard) => make("th", { scope: "col" },
     make("button", { onclick: () => highlight(shard), ariaPressed: shard === highlighted, title: `Highlight shard ${shard}` }, String(shard)));
