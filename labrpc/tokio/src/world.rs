@@ -4,7 +4,6 @@
 //! Each thread has its own current node, so simulations on several threads do not affect each
 //! other. Timers and tasks never store a node, but look up the current one each time.
 
-use std::any::Any;
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
 use std::future::Future;
@@ -60,7 +59,7 @@ thread_local! {
 
 real::task_local! {
     /// What the running code works for, such as a request. A spawned task inherits it.
-    pub static ORIGIN: Option<Rc<dyn Any>>;
+    pub static ORIGIN: Option<Rc<dyn std::any::Any>>;
 }
 
 /// Sets this thread's current node (`None` for the real system), and returns the previous one. A
