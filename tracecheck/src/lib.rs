@@ -13,10 +13,13 @@
 
 mod deprecated;
 mod explain;
+mod faults;
 mod judge_text;
 mod phrase;
 mod stopwatch;
 
+#[doc(hidden)]
+pub mod cli;
 pub mod columns;
 pub mod linear;
 pub mod otlp;
@@ -28,6 +31,7 @@ pub mod view;
 
 pub use columns::{ColumnOptions, columns};
 pub use explain::{explain_violation, explain_violation_with};
+pub use faults::describe_faults;
 pub use judge_text::judge_text;
 pub use phrase::{is_rule_declaration, phrase};
 pub use stopwatch::Stopwatch;

@@ -1,6 +1,7 @@
 //! A short phrase for each event, for tables and columns.
 
 use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
+use tracecheck_rules::recorded;
 use tracecheck_schema::{
     EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
     format_fields,
@@ -121,7 +122,7 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
 
 /// Whether a record only declares a project's rules, and so is not part of the run's story.
 pub fn is_rule_declaration(record: &Record) -> bool {
-    matches!(&record.event, Event::Logged { name, .. } if name.starts_with("raftlab::rule"))
+    matches!(&record.event, Event::Logged { name, .. } if name == recorded::RULES)
 }
 
 /// Describes the events of a user's protocol.
@@ -133,6 +134,11 @@ fn protocol_phrase(event: &Event) -> Option<String> {
     };
     Some(match event {
         Event::NodeStart {} => "starts".to_owned(),
+        Event::Logged { name, .. } if name == recorded::RULES => "states the rules".to_owned(),
+        Event::Logged { name, .. } if name == recorded::SETTLED => "the test ends".to_owned(),
+        Event::Logged { name, fields, .. } if name == recorded::GONE => {
+            format!("✗ {} is gone for good", fields.get("server")?.as_str()?)
+        }
         Event::Logged { name, fields, .. } => {
             format!("{name} {}", format_fields(fields)).trim().to_owned()
         }

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::join_and;
+use tracecheck_rules::recorded::GONE;
 use tracecheck_schema::{Event, Node, Record, Server};
 
 /// The kind of a fault.
@@ -52,7 +53,7 @@ impl Faults {
                 self.set(now, (server_id, Fault::Paused), None);
                 self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
             }
-            Event::Logged { ref name, ref fields, .. } if name == "raftlab::gone" => {
+            Event::Logged { ref name, ref fields, .. } if name == GONE => {
                 let node = fields.get("server").and_then(|server| server.as_str()?.parse().ok());
                 if let Some(Node::Server(server)) = node {
                     self.set(now, (server, Fault::Down), Some("gone for good".to_owned()));

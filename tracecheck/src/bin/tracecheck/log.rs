@@ -10,10 +10,10 @@ use tracecheck::{ColumnOptions, Stopwatch, is_rule_declaration};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Trace to print; `-` is standard input. Several traces are printed as one run, with one file
-    /// per process.
+    /// Trace to print; `-` is standard input. Several traces, or a directory of them, are printed
+    /// as one run.
     #[arg(required = true, value_name = "FILE")]
-    files: Vec<String>,
+    pub(crate) files: Vec<String>,
     /// Show only these nodes, for example `s1,s2`.
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     node: Vec<Node>,

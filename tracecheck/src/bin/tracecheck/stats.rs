@@ -15,10 +15,10 @@ use tracecheck::stats::{Gap, Operations, Reign, Stats};
 pub(crate) struct Args {
     /// Traces to analyze; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
-    files: Vec<String>,
-    /// Analyze all files as one run, with one file per process.
+    pub(crate) files: Vec<String>,
+    /// Analyze all files, or a directory of them, as one run.
     #[arg(long)]
-    merge: bool,
+    pub(crate) merge: bool,
     /// Output format: text, or one JSON object per line.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     format: Format,

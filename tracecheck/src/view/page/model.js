@@ -195,7 +195,7 @@ for (const [sent, lost, to] of data.gone) {
 }
 messages.sort((a, b) => a.sent - b.sent);
 
-/** Formats a time in seconds. In a history, times are line numbers. */
-function seconds(ns) { return data.lines ? String(ns) : (ns / 1e9).toFixed(4); }
+/** Formats a time in seconds, rounded down as in reports. In a history, times are line numbers. */
+function seconds(ns) { return data.lines ? String(ns) : (Math.floor(ns / 1e5) / 1e4).toFixed(4); }
 function moment(i) { return data.lines ? `at line ${time[i]}` : `at ${seconds(time[i])} s`; }
 function span(ns) { return ns >= 1e9 ? `${(ns / 1e9).toFixed(1)} s` : `${Math.max(1, Math.round(ns / 1e6))} ms`; }

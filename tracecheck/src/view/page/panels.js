@@ -13,7 +13,7 @@ function showVerdict() {
   byId("sentence").textContent = broken ? broken.sentence
     : overall === "pass" ? "Every rule held." : "No violation was found, but some rules could not be judged.";
   byId("expected").textContent = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
-    : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1]}.`;
+    : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1].replace(/\.$/, "")}.`;
   byId("rule").textContent = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
   const turn = (by) => () => showViolation(all[(place + by + all.length) % all.length]);
   fill(byId("run"),
