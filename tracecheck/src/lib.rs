@@ -16,6 +16,7 @@ mod explain;
 mod faults;
 mod judge_text;
 mod phrase;
+mod stopwatch;
 
 #[doc(hidden)]
 pub mod cli;
@@ -32,7 +33,8 @@ pub use columns::{ColumnOptions, columns};
 pub use explain::{explain_violation, explain_violation_with};
 pub use faults::describe_faults;
 pub use judge_text::judge_text;
-pub use phrase::phrase;
+pub use phrase::{is_rule_declaration, phrase};
+pub use stopwatch::Stopwatch;
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, Offline, Overall, RuleInfo, UnknownRule, Verdict, Verdicts,

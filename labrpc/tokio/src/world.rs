@@ -86,6 +86,11 @@ thread_local! {
     static CURRENT_NODE: RefCell<Option<Rc<dyn Node>>> = const { RefCell::new(None) };
 }
 
+real::task_local! {
+    /// What the running code works for, such as a request. A spawned task inherits it.
+    pub static ORIGIN: Option<Rc<dyn std::any::Any>>;
+}
+
 /// Sets this thread's current node (`None` for the real system), and returns the previous one. A
 /// simulation calls it before each poll of a task, and again afterwards to restore the previous
 /// node.

@@ -74,8 +74,11 @@ impl<M: StateMachine> Shared<M> {
                 self.snapshot_index.set(snapshot.index);
             }
             Delivery::Command { index, command, .. } => {
-                let (_, request): (u8, _) = decode(&command).unwrap_or_else(Self::fail);
-                state.apply(&request);
+                let (_, request, cause): (u8, _, _) = decode(&command).unwrap_or_else(Self::fail);
+                match cause {
+                    Some(cause) => labrpc::with_cause_sync(cause, || state.apply(&request)),
+                    None => state.apply(&request),
+                }
                 let is_due =
                     index.saturating_sub(self.snapshot_index.get()) >= M::SNAPSHOT_INTERVAL;
                 if let Some(raft) = self.raft.get().filter(|_| is_due) {
@@ -137,9 +140,11 @@ impl<M: StateMachine> Replica<M> {
     async fn execute(&self, request: Request<M::Command>) -> Response<M::Output> {
         let raft = self.raft();
         let find_response = || self.0.state.borrow().response(&request);
-        // The first byte keeps a command from looking like one of Raft's own entries.
+        // The first byte keeps a command from looking like one of Raft's own entries. The cause lets
+        // the viewer follow a client into `apply`.
+        let entry = (0_u8, &request, labrpc::current_cause());
         if find_response().is_none()
-            && let Ok((_, term)) = raft.propose(encode(&(0_u8, &request))).await
+            && let Ok((_, term)) = raft.propose(encode(&entry)).await
         {
             while find_response().is_none() && raft.get_state() == (term, true) {
                 tokio::select! {

@@ -145,7 +145,17 @@ impl<'a> Trace<'a> {
             }
         }
         let (lookups, checked_models) = Default::default();
-        Trace { records, servers, events, is_complete, order, gone, missing_record, lookups, checked_models }
+        Trace {
+            records,
+            servers,
+            events,
+            is_complete,
+            order,
+            gone,
+            missing_record,
+            lookups,
+            checked_models,
+        }
     }
 
     /// Returns the events with this name.

@@ -155,8 +155,8 @@ fn run(seed: u64) -> Run {
         let story = async move {
             (test.story)(cluster.clone()).await;
             let result = cluster.settle().await;
- cluster.sim.controller().record(settled_event(), None, None);
- result
+            cluster.sim.controller().record(settled_event(), None, None);
+            result
         };
         adversary.supervise(Box::pin(story)).await
     };

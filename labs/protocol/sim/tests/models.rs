@@ -224,7 +224,7 @@ fn case(test: Test, report: &'static [&'static str]) -> Case {
     let rule = Rule::named("lists", "The lists are linearizable.").check(|trace| {
         let mut records = trace.records.to_vec();
         records.sort_by_key(|record| record.at.node);
-        linearizable(Lists::default())(&Trace::new(&records, trace.servers, trace.is_complete))
+        linearizable(Lists::default())(&Trace::new(&records, trace.servers))
     });
     Case { rules: vec![rule], report, ..Case::new(test) }
 }
@@ -249,7 +249,11 @@ pub(crate) fn cases() -> Vec<Case> {
     let lossy = Test::new("models_06_lossy_encoding", "", |cluster| async move {
         client(&cluster, 10, vec![(Skipped(5), done(&[]))]);
     });
+    let forgotten = Test::new("models_07_no_rule", "", |cluster| async move {
+        client(&cluster, 10, vec![(Get(0), done(&[99]))]);
+    });
     vec![
+        Case { report: &["no rule checks the operations of"], ..Case::new(forgotten) },
         Case {
             seeds: 5,
             ..Case::new(Test::new("models_01_brute_force", "", agrees_with_brute_force))

@@ -76,7 +76,14 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
+    let mut cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
+    if let Command::View(view::Args { files, .. })
+    | Command::Export(view::ExportArgs { files, .. })
+    | Command::Log(log::Args { files, .. })
+    | Command::Stats(stats::Args { files, merge: true, .. }) = &mut cli.command
+    {
+        *files = files.iter().flat_map(|path| input::traces_in(path)).collect();
+    }
     let mut out = Output::new(cli.color);
     let result = match &cli.command {
         Command::Check(args) => check::run(args, &[], &mut out),
