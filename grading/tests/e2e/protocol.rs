@@ -1,4 +1,4 @@
-//! Builds two protocols outside the workspace, as their authors would, and reads the reports about
+//! Builds three protocols outside the workspace, as their authors would, and reads the reports about
 //! planted mistakes.
 
 use kv_testing::Program;
@@ -11,6 +11,8 @@ use tracecheck::schema::{Event, Line, Record, read_line};
 
 const TWO_PHASE_COMMIT: &str = "two-phase-commit";
 const GOSSIP: &str = "gossip";
+const TRANSACTIONS: &str = "transactions";
+const COORDINATOR_FILE: &str = "src/coordinator.rs";
 const CODE_FILE: &str = "src/lib.rs";
 const TESTS_FILE: &str = "tests/labs/main.rs";
 
@@ -18,7 +20,7 @@ const TESTS_FILE: &str = "tests/labs/main.rs";
 const MANIFEST: &str = r#"
 [workspace]
 resolver = "3"
-members = ["gossip", "two-phase-commit"]
+members = ["gossip", "transactions", "two-phase-commit"]
 package.edition = "2024"
 lints.rust.warnings = "deny"
 
@@ -47,7 +49,7 @@ const fn mistake(
 }
 
 #[rustfmt::skip]
-const MISTAKES: [Mistake; 11] = [
+const MISTAKES: [Mistake; 16] = [
     // A participant replies before its vote is on disk.
     mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.write(&mut account, Record::Prepared \
                                              { txn, change }).await;",
@@ -83,6 +85,21 @@ const MISTAKES: [Mistake; 11] = [
         &["recorded \"Delivered\" for value=1, although", "had done so before"]),
     mistake((GOSSIP, CODE_FILE), ("info!(value, \"Delivered\");", "println!(\"red \\x1b[31m\"); info!(\"<b>\\x1b[2J\");"),
         &["prints: red", "\\u{1b}[2J"]),
+    // The coordinator takes silence for a yes.
+    mistake((TRANSACTIONS, COORDINATOR_FILE), ("vote.unwrap_or(None)?", "vote.unwrap_or(Some(Amounts::new()))?"),
+        &["of 2 yes votes", "unanimity:"]),
+    // A leader announces its own conclusion, not the decision in the log.
+    mistake((TRANSACTIONS, COORDINATOR_FILE), ("Decide(txn, proposal)).await;", "Decide(txn, proposal.clone())).await.map(|_| proposal);"),
+        &["before it could know of any \"Decided\"", "durable-decision:"]),
+    // A new leader decides again.
+    mistake((TRANSACTIONS, COORDINATOR_FILE), ("Decide(_, decision) if is_undecided", "Decide(_, decision)"),
+        &["recorded \"Decided\" (commit=false)", "atomicity:"]),
+    // A new leader ignores the transactions that began before it was elected.
+    mistake((TRANSACTIONS, COORDINATOR_FILE), ("replica.is_leader() && started.insert(txn)", "started.insert(txn) && replica.is_leader()"),
+        &["but no node recorded \"Finished\"", "termination:"]),
+    // Only withdrawals take locks.
+    mistake((TRANSACTIONS, "src/shard.rs"), ("changes.contains_key(&account)", "changes.get(&account).is_some_and(|amount| *amount < 0)"),
+        &["but in every valid order of the operations it returns", "strict-serializability:"]),
 ];
 
 /// Returns the project's manifest. It has the kit's settings for third-party crates, so that their
@@ -121,6 +138,11 @@ impl Project {
                 read(&format!("labs/protocol/examples/{TWO_PHASE_COMMIT}/{path}")),
             );
         }
+        let solution = format!("grading/{TRANSACTIONS}");
+        for path in labs::files::paths_below(&kit_root.join(&solution)).expect("it exists") {
+            let bytes = read(&format!("{solution}/{path}"));
+            files.insert(format!("{TRANSACTIONS}/{}", path.trim_end_matches(".in")), bytes);
+        }
         files.extend([
             ("Cargo.toml".to_owned(), manifest(&read("Cargo.toml")).into()),
             ("Cargo.lock".to_owned(), read("Cargo.lock")),
@@ -137,10 +159,9 @@ impl Project {
         Project { root: root.to_owned(), target: labs::targets::directory(kit_root) }
     }
 
-    /// Runs a package's tests. Returns whether they pass, and the output without line breaks.
-    fn test(&self, package: &str) -> (bool, String) {
-        // With the whole workspace selected, both packages get the same dependency features.
-        let filter = if package == TWO_PHASE_COMMIT { "commit_" } else { package };
+    /// Runs the tests that match. Returns whether they pass, and the output without line breaks.
+    fn test(&self, filter: &str) -> (bool, String) {
+        // With the whole workspace selected, all packages get the same dependency features.
         let mut cargo = labs::cargo::command();
         cargo.args(["test", "--offline", "--workspace", filter]).current_dir(&self.root);
         let output = cargo.env("CARGO_TARGET_DIR", &self.target).output().expect("cargo starts");
@@ -154,7 +175,11 @@ impl Project {
         let correct_source = fs::read_to_string(&path).expect("the file exists");
         assert_eq!(correct_source.matches(old).count(), 1, "{old}");
         fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
-        let (passed, output) = self.test(package);
+        let (passed, output) = self.test(match *package {
+            TWO_PHASE_COMMIT => "commit_",
+            TRANSACTIONS => "transactions_01",
+            _ => GOSSIP,
+        });
         assert!(!passed && !output.contains('\x1b'), "{new}");
         for words in *report {
             assert!(output.contains(words), "the report lacks `{words}`");
@@ -208,6 +233,51 @@ impl Project {
     }
 }
 
+/// Runs transactions over TCP while one server of each group is killed, and checks the run.
+fn check_transaction_processes(project: &Project) {
+    let addresses = free_addresses(9).expect("there are free ports");
+    let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    let program = project.target.join("debug").join(TRANSACTIONS);
+    let data = project.root.join("bank");
+    let command = |node: &str| {
+        let mut command = Command::new(&program);
+        command.arg(node).arg(&data).args(&addresses);
+        command
+    };
+    let start = |number| Program::start(&mut command(&format!("s{number}")));
+    let transfer = |expected: &str| {
+        let output = command("c1").output().expect("the program starts");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(expected), "{text}");
+    };
+    let mut servers: Vec<_> = (1..=9).map(|number| Some(start(number))).collect();
+    transfer("{0: 100, 1: 100}");
+    for index in [0, 4, 8] {
+        servers[index] = None;
+    }
+    transfer("{0: 90, 1: 110}");
+    servers[0] = Some(start(1));
+    servers[1] = None;
+    transfer("{0: 80, 1: 120}");
+    let has_finished = |file: &str| {
+        let is_commit = |record: &&Record| matches!(&record.event, Event::Logged { name, fields, .. } if name == "Finished" && fields["commit"] == true);
+        records(&data.join(file)).iter().filter(is_commit).count() == 3
+    };
+    testkit::wait_until("the shards finish", || {
+        has_finished("s4-1.jsonl") && has_finished("s7-1.jsonl")
+    });
+    drop(servers);
+    let output =
+        Command::new(&program).arg("check").arg(&data).output().expect("the program starts");
+    let text =
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    let has_passed = |rule| text.contains(&format!(" {rule} pass "));
+    assert!(
+        output.status.success() && ["L7", "strict-serializability"].into_iter().all(has_passed),
+        "{text}"
+    );
+}
+
 /// Returns the complete records of a trace file that may still be growing.
 fn records(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap_or_default();
@@ -225,11 +295,14 @@ fn records(path: &Path) -> Vec<Record> {
 fn external_protocols_pass_and_their_bugs_are_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let project = Project::create(folder.path());
-    for (package, result) in [(TWO_PHASE_COMMIT, "ok. 2 passed"), (GOSSIP, "ok. 1 passed")] {
-        let (passed, output) = project.test(package);
-        assert!(passed && output.contains(result), "{package} does not pass");
+    for (filter, result) in
+        [("commit_", "ok. 2 passed"), (GOSSIP, "ok. 1 passed"), (TRANSACTIONS, "ok. 3 passed")]
+    {
+        let (passed, output) = project.test(filter);
+        assert!(passed && output.contains(result), "{filter} does not pass");
     }
     project.check_processes();
+    check_transaction_processes(&project);
     for mistake in &MISTAKES {
         project.check(mistake);
     }

@@ -4,11 +4,15 @@
 //! are no deadlocks. It takes effect at the instant at which the coordinator's group decides.
 
 mod coordinator;
+mod rules;
 mod shard;
 
+pub use rules::rules;
+
 use coordinator::{Command, Coordinator};
-use protocol::{Node, Server};
+use protocol::{Node, Outcome, Server};
 use protocol_raft::{Client, Replica};
+use rules::Accounts;
 use shard::Shard;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,23 +45,32 @@ pub fn start(node: Node) {
 }
 
 /// Runs transactions.
-pub struct Bank(Client<Coordinator>);
+pub struct Bank {
+    node: Node,
+    coordinator: Client<Coordinator>,
+}
 
 impl Bank {
     /// Connects a client.
     pub fn connect(node: &Node) -> Bank {
-        Bank(Client::new(node, &COORDINATOR))
+        Bank { node: node.clone(), coordinator: Client::new(node, &COORDINATOR) }
     }
 
     /// Reads some accounts and adds an amount to each, atomically. It aborts if an account is in use
     /// or would be overdrawn.
     #[instrument(skip(self, changes))]
-    pub async fn run(&self, txn: Txn, changes: &Amounts) -> Decision {
-        loop {
-            match self.0.execute(Command::Begin(txn, changes.clone())).await {
-                Some(decision) => return decision,
-                None => sleep(POLL_INTERVAL).await,
+    pub async fn run(&self, txn: Txn, changes: Amounts) -> Decision {
+        let operation = async {
+            loop {
+                match self.coordinator.execute(Command::Begin(txn, changes.clone())).await {
+                    Some(decision) => return decision.map_or(Outcome::Failed, Outcome::Done),
+                    None => sleep(POLL_INTERVAL).await,
+                }
             }
+        };
+        match self.node.record::<Accounts>(changes.clone(), operation).await {
+            Outcome::Done(balances) => Some(balances),
+            Outcome::Failed | Outcome::Unknown => None,
         }
     }
 }

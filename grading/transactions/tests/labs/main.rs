@@ -1,36 +1,20 @@
-//! The rules and the tests of transactions across shards.
+//! The tests of transactions across shards.
 
-use protocol::Node;
-use protocol_sim::{Cluster, Model, Outcome, Rule, Test, Trace, Violation, event, linearizable};
-use std::collections::BTreeSet;
+use protocol_sim::{Cluster, Rule, Test};
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::info;
-use transactions::{Amounts, Bank, COORDINATOR, INITIAL_BALANCE, SHARDS};
+use transactions::{Bank, COORDINATOR, SHARDS};
 
 const ACCOUNTS: u64 = 6;
 
 fn main() -> ExitCode {
-    let decided = |commit| event("Decided").with("commit", commit);
-    let rules = vec![
-        Rule::named("unanimity", "A transaction commits only if all its shards have prepared it.")
-            .per(&["txn"])
-            .check(check_unanimity),
-        Rule::named("atomicity", "No transaction is decided both ways.")
-            .per(&["txn"])
-            .never_both(decided(true), decided(false)),
-        Rule::named("durable-decision", "A shard acts only on a decision that is replicated.")
-            .per(&["txn", "commit"])
-            .only_after("Finished", "Decided"),
-        Rule::named("termination", "A shard that prepares a transaction releases its locks again.")
-            .per(&["txn", "shard"])
-            .eventually("Prepared", "Finished"),
+    let mut rules = transactions::rules();
+    rules.push(
         Rule::named("progress", "Once the faults have ended, a transaction on its own commits.")
             .leads_to("Audit began", "Audit committed"),
-        Rule::named("strict-serializability", "Each transaction takes effect at one instant.")
-            .check(linearizable(Accounts::default())),
-    ];
+    );
     let tests = vec![
         Test::new("transactions_01_faults", "The adversary attacks all groups.", faults),
         Test::new("transactions_02_leaders", "Each group loses its leader often.", leaders),
@@ -43,53 +27,6 @@ fn main() -> ExitCode {
     )
 }
 
-fn check_unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
-    let mut checked = BTreeSet::new();
-    for decision in trace.named("Decided") {
-        let txn: u64 = decision.get("txn")?;
-        if !decision.get::<bool>("commit")? || !checked.insert(txn) {
-            continue;
-        }
-        let mut voters = BTreeSet::new();
-        for vote in trace.named("Prepared").filter(|vote| trace.happened_before(vote, decision)) {
-            if vote.get::<u64>("txn")? == txn {
-                voters.insert(vote.get::<u8>("shard")?);
-            }
-        }
-        let (votes, shards) = (voters.len(), decision.get::<usize>("shards")?);
-        if votes < shards {
-            let node = decision.node;
-            let message = format!("{node} committed txn={txn} with {votes} of {shards} yes votes.");
-            return Err(Violation::new(message).shown_by(decision, "a vote is missing"));
-        }
-    }
-    Ok(checked.len())
-}
-
-/// All accounts on one machine. Transactions are strictly serializable if they are linearizable as
-/// its operations.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Accounts(Amounts);
-
-impl Model for Accounts {
-    type Call = Amounts;
-    type Output = Amounts;
-
-    fn apply(&mut self, changes: &Amounts) -> Amounts {
-        let change = |(account, amount): (&u8, &i64)| {
-            let balance = self.0.entry(*account).or_insert(INITIAL_BALANCE);
-            (*account, std::mem::replace(balance, *balance + amount))
-        };
-        changes.iter().map(change).collect()
-    }
-}
-
-/// Runs a transaction, and returns whether it has committed.
-async fn run(node: &Node, bank: &Bank, txn: u64, changes: Amounts) -> bool {
-    let operation = async { bank.run(txn, &changes).await.map_or(Outcome::Failed, Outcome::Done) };
-    node.record::<Accounts>(changes.clone(), operation).await != Outcome::Failed
-}
-
 /// Three clients transfer money and read balances while `faults` runs. Then one reads all accounts.
 async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
     for first_txn in [100, 200, 300] {
@@ -99,7 +36,7 @@ async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
                 let from = node.random(0..=ACCOUNTS - 1);
                 let to = (from + node.random(1..=ACCOUNTS - 1)) % ACCOUNTS;
                 let amount = node.random(0..=90).saturating_sub(30) as i64;
-                run(&node, &bank, txn, [(from as u8, -amount), (to as u8, amount)].into()).await;
+                bank.run(txn, [(from as u8, -amount), (to as u8, amount)].into()).await;
                 sleep(Duration::from_millis(node.random(0..=400))).await;
             }
         });
@@ -109,7 +46,11 @@ async fn run_clients(cluster: &Cluster, faults: impl Future<Output = ()>) {
         info!("Audit began");
         let bank = Bank::connect(&node);
         for txn in 1000..1060 {
-            if run(&node, &bank, txn, (0..ACCOUNTS as u8).map(|account| (account, 0)).collect()).await {
+            if bank
+                .run(txn, (0..ACCOUNTS as u8).map(|account| (account, 0)).collect())
+                .await
+                .is_some()
+            {
                 return info!("Audit committed");
             }
             sleep(Duration::from_millis(500)).await;

@@ -8,6 +8,7 @@ mod libraries;
 mod models;
 mod node;
 mod rules;
+mod tcp;
 
 use libtest_mimic::{Arguments, Trial};
 use protocol::Node;
@@ -68,6 +69,9 @@ fn ms(count: u64) -> Duration {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os(tcp::NODE_VARIABLE).is_some() {
+        return tcp::run_node();
+    }
     let modules =
         [causes::cases, faults::cases, libraries::cases, models::cases, node::cases, rules::cases];
     let mut cases = modules.into_iter().flat_map(|cases| cases());
@@ -81,5 +85,9 @@ fn main() -> ExitCode {
             Ok(())
         })
     };
-    libtest_mimic::run(&Arguments::from_args(), cases.map(trial).collect()).exit_code()
+    let tcp = Trial::test("tcp_server_calls_client", || {
+        tcp::server_calls_client();
+        Ok(())
+    });
+    libtest_mimic::run(&Arguments::from_args(), cases.map(trial).chain([tcp]).collect()).exit_code()
 }

@@ -224,7 +224,10 @@ fn case(test: Test, report: &'static [&'static str]) -> Case {
     let rule = Rule::named("lists", "The lists are linearizable.").check(|trace| {
         let mut records = trace.records.to_vec();
         records.sort_by_key(|record| record.at.node);
-        linearizable(Lists::default())(&Trace::new(&records, trace.servers))
+        let check = linearizable(Lists::default());
+        let count = check(&Trace::new(&records, trace.servers))?;
+        assert_eq!(check(trace).ok(), Some(count));
+        Ok(count)
     });
     Case { rules: vec![rule], report, ..Case::new(test) }
 }
