@@ -233,6 +233,24 @@ impl Project {
     }
 }
 
+/// Checks a run of the broadcast that release 0.3.0 has recorded, and starts a server from its data.
+fn check_released_run(project: &Project) {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/gossip-0.3.0");
+    let paths = labs::files::paths_below(&released).expect("it exists");
+    let data = project.root.join("released");
+    labs::files::write(&labs::files::read(&released, paths).expect("it is readable"), &data)
+        .expect("the directory is writable");
+    let command = || Command::new(project.target.join("debug").join(GOSSIP));
+    let output = command().arg("check").arg(&data).output().expect("the program starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    let address = free_addresses(1).expect("there is a free port")[0].to_string();
+    let _server = Program::start(command().arg("s1").arg(&data).arg(address));
+    let is_delivery = |record: &Record| matches!(&record.event, Event::Logged { fields, .. } if fields.get("value") == Some(&532.into()));
+    testkit::wait_until("s1 delivers what it has stored", || {
+        records(&data.join("s1-2.jsonl")).iter().any(is_delivery)
+    });
+}
+
 /// Runs transactions over TCP while one server of each group is killed, and checks the run.
 fn check_transaction_processes(project: &Project) {
     let addresses = free_addresses(9).expect("there are free ports");
@@ -302,6 +320,7 @@ fn external_protocols_pass_and_their_bugs_are_reported() {
         assert!(passed && output.contains(result), "{filter} does not pass");
     }
     project.check_processes();
+    check_released_run(&project);
     check_transaction_processes(&project);
     for mistake in &MISTAKES {
         project.check(mistake);
