@@ -81,7 +81,7 @@ pub fn context() -> Context {
         // simulated call.
         static CONTEXT: Context = {
             let mut context = tarpc::context::current();
-            // Tells `protocol` that nobody has chosen this deadline.
+            // Tells `protocol` that this deadline is only a default.
             context.trace_context.trace_id = 1.into();
             context
         };

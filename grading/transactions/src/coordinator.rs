@@ -1,4 +1,4 @@
-//! The coordinator. Its log holds the transactions and their decisions, and whoever leads works on
+//! The coordinator. Its log holds the transactions and their decisions, and its leader works on
 //! those that are open. Two leaders may do so at once, so every step can be repeated, and the first
 //! decision in the log stands.
 

@@ -58,7 +58,7 @@ impl<M: StateMachine> State<M> {
     fn response(&self, request: &Request<M::Command>) -> Option<Response<M::Output>> {
         let session = self.sessions.get(&request.session)?;
         if request.number < session.oldest_pending {
-            // Nobody waits for this response.
+            // The client has stopped waiting.
             return Some(Response::NotLeader { leader: None });
         }
         session.outputs.get(&request.number).cloned().map(Response::Done)

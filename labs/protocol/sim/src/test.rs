@@ -54,7 +54,7 @@ impl Test {
         self
     }
 
-    /// Limits the adversary to so many servers at a time that are down, paused, slow or cut off.
+    /// Limits the adversary to `max_faulty` servers at a time that are down, paused, slow or cut off.
     /// Single messages can still be lost, late or repeated anywhere.
     #[must_use]
     pub fn max_faulty(mut self, max_faulty: usize) -> Test {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 #[tarpc::service]
 trait Relay {
-    /// Waits, and returns the time that the last of so many further servers has left.
+    /// Waits, and returns the time that the last of `hops` further servers has left.
     async fn relay(delay: Duration, hops: u8) -> Option<Duration>;
 }
 
