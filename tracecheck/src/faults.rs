@@ -7,7 +7,7 @@ use crate::columns::format_seconds;
 use crate::order::Order;
 use std::collections::BTreeSet;
 use tracecheck_judge::wording::{join_and, pluralize};
-use tracecheck_rules::recorded::GONE;
+use tracecheck_rules::recorded::{GONE, SETTLED};
 use tracecheck_schema::{Event, Node, Record, Server};
 
 /// The number of faults that a report describes, in addition to servers that are gone.
@@ -48,6 +48,13 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
         |server: Server| witnesses.iter().any(|witness| order.seen(witness.at, server.into()) > 0);
 
     let mut faults = collect(records);
+    // Only a missing event can be explained by later faults, and only a complete run proves one.
+    if !records
+        .iter()
+        .any(|record| matches!(&record.event, Event::Logged { name, .. } if name == SETTLED))
+    {
+        faults.retain(|fault| fault.start_ns <= last);
+    }
     let total = faults.len();
     faults.sort_by_cached_key(|fault| {
         let before = first.saturating_sub(fault.end_ns.unwrap_or(end));

@@ -131,6 +131,28 @@ fn values_that_print_alike_are_equal() {
     }
 }
 
+#[test]
+fn report_mentions_snapshot_of_server_that_lacks_an_event() {
+    let rule = Box::leak(Box::new(Rule::named("", "").eventually_everywhere("a", "b")));
+    for (installer, has_hint) in [("s1", false), ("s2", true)] {
+        let mut records = Vec::new();
+        push(&mut records, "c1", logged("a", "id", json!(1)), None);
+        push(
+            &mut records,
+            installer,
+            Event::SnapshotInstalled { index: 5, term: 1, digest: 0 },
+            None,
+        );
+        for _ in 0..6 {
+            push(&mut records, "s1", logged("b", "id", json!(1)), None);
+        }
+        push(&mut records, "run", settled_event(), None);
+        let (_, verdict) = rule.verdict(&Trace::new(&records, &SERVERS));
+        let tracecheck::Verdict::Fail(violation) = verdict else { panic!("{verdict:?}") };
+        assert_eq!(violation.expected.is_some_and(|hint| hint.contains("snapshot")), has_hint);
+    }
+}
+
 /// Checks a real run in which c1 sends a message to s1, which passes it on to s2. `rules` are those
 /// of c1 and of the servers.
 fn check(rules: [&[Rule]; 2], nodes: &[&str]) -> (i32, String) {
@@ -172,6 +194,7 @@ fn files_of_real_processes_are_judged_by_the_rules_that_they_carry() {
         (rule.leads_to_everywhere("Sent", "Got"), all, 0, "r pass 1 The rule."),
         (rule.at_most_once("Got"), all, 1, "although s1 had done so before"),
         (rule.only_after("Sent", "Got"), all, 1, "before it could know of any"),
+        (rule.at_most_once("Got"), all, 1, " 5.0000 Got id=1"),
         (rule.leads_to("Got", "Sent"), all, 3, "may have been stopped too early"),
         (rule.at_most_once("Snet"), all, 3, "Did you mean \"Sent\"?"),
         (rule.check(|_| Ok(1)), all, 3, "Rust function"),

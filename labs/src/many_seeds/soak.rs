@@ -260,7 +260,7 @@ fn render(report: &Report, file: &str) -> String {
     if !unmet.is_empty() {
         row(
             &mut out,
-            "never met",
+            "not checked",
             &table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str())),
         );
     }

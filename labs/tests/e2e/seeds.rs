@@ -210,7 +210,7 @@ fn soak_prints_its_report() {
   took
   rules       51,989 obligations of 5 rules met: T1 16,003, S1 4,001,
               S3 4,001, E1 19,983, E11 8,001
-  never met   C1 C2 D1 E2–E10 G1–G6 K1–K7 L1–L12 M1–M5 S2 T2 T3
+  not checked C1 C2 D1 E2–E10 G1–G6 K1–K7 L1–L12 M1–M5 S2 T2 T3
   build
   report";
     assert_eq!(masked_lines.collect::<Vec<_>>().join("\n"), expected);

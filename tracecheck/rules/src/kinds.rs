@@ -7,7 +7,7 @@ use crate::pattern::Pattern;
 use crate::trace::{Event, FINAL_WINDOW, NODE_FIELDS, Trace, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use tracecheck_schema::{Node, format_fields};
+use tracecheck_schema::{Action, Node, Record, Server, format_fields};
 
 /// The number of cases that a rule checked, or its first violation.
 pub(crate) type Judgement = Result<usize, Violation>;
@@ -116,11 +116,13 @@ impl Definition {
             let is_in_time = |result: &&&Event| !later || result.position > event.position;
             let nodes = newest_first.clone().take_while(is_in_time).map(|result| result.node);
             let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
+            let mut hint = None;
             let subject = if *everywhere {
                 let lacks = |node: Node| nodes.clone().all(|other| other != node);
                 let Some(server) = servers.find(|server| lacks((**server).into())) else {
                     continue;
                 };
+                hint = snapshot_hint(trace, *server);
                 format!("{server} never")
             } else if nodes.clone().next().is_some() {
                 continue;
@@ -136,6 +138,7 @@ impl Definition {
                 return Err(Violation::undecided(message));
             }
             let violation = Violation::new(format!("{fact}, although the faults had ended."));
+            let violation = Violation { hint, ..violation };
             if !later {
                 return Err(violation.shown_by(event, format!("needs {result}, earlier or later")));
             }
@@ -179,4 +182,14 @@ impl Definition {
             if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
         format!("{} recorded {pattern}{key}", event.node)
     }
+}
+
+/// Points out that a replica need not apply every command itself.
+fn snapshot_hint(trace: &Trace<'_>, server: Server) -> Option<String> {
+    let is_install = |record: &Record| {
+        record.server() == Some(server) && record.event.action() == Action::SnapshotInstalled
+    };
+    trace.records.iter().any(is_install).then(|| {
+        format!("{server} installed a snapshot, and may have skipped the commands that it covers.")
+    })
 }

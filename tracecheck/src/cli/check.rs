@@ -7,7 +7,7 @@ use super::output::{Output, print_error};
 use super::{Color, Status};
 use crate::schema::{Header, Record, Stamp};
 use crate::{
-    ColumnOptions, LocatedViolation, Overall, RuleInfo, Verdict, Verdicts, Violation,
+    ColumnOptions, LocatedViolation, Overall, RuleInfo, Stopwatch, Verdict, Verdicts, Violation,
     describe_faults, explain_violation_with,
 };
 use clap::Parser;
@@ -174,6 +174,9 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     report.notes = std::mem::take(&mut files.notes);
     report.problem = problem.map(|(message, _)| message);
     let witnesses = find_witnesses(paths, merge, &verdicts);
+    let mut stopwatch = Stopwatch::default();
+    let project_records =
+        project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
     report.judgement =
         Some(Judgement { header, records, verdicts, violations, witnesses, project_records });
     report
@@ -192,7 +195,9 @@ fn find_witnesses(
         return witnesses;
     }
     let Ok((_, mut files)) = open(paths, merge) else { return witnesses };
+    let mut stopwatch = Stopwatch::default();
     while let Some(Ok((location, record))) = files.next_record() {
+        let record = stopwatch.convert(record);
         if stamps.contains(&record.at) {
             witnesses.entry(record.at).or_insert((location, record));
         }

@@ -50,7 +50,9 @@ pub fn open(path: &str) -> anyhow::Result<Box<dyn BufRead>> {
     if is_directory && traces_in(path) == [path] {
         bail!("{path} is a directory without traces; specify the one that the nodes write to");
     } else if is_directory {
-        bail!("{path} is a directory; specify the trace files instead, for example {path}/*.jsonl");
+        bail!(
+            "{path} is a directory; specify the trace files instead, for example {path}/*.jsonl, or add --merge if they are one run"
+        );
     }
     match File::open(path) {
         Ok(file) => Ok(Box::new(BufReader::with_capacity(1 << 16, file))),

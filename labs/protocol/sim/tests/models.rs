@@ -263,7 +263,15 @@ pub(crate) fn cases() -> Vec<Case> {
         },
         Case { seeds: 3, ..Case::new(Test::new("models_02_long", "", decides_long_histories)) },
         case(killed, &[]),
-        case(stale, &["c1's Get(2) returned []", "on key `2` it returns [7].", "invokes Get(2) >"]),
+        case(
+            stale,
+            &[
+                "c1's Get(2) returned []",
+                "on key `2` it returns [7].",
+                "invokes Set(2, 7)",
+                "invokes Get(2) >",
+            ],
+        ),
         case(hard, &["undecided", "gave up", "c2's Get(0) returned [99]"]),
         case(lossy, &["undecided", "it is deserialized as `invokes Skipped(0)`"]),
     ]

@@ -180,7 +180,25 @@ fn report<M: Model>(
     let earlier = operations[..*position].iter().filter_map(|other| Some(other.result()?.0));
     let concurrent = operations[position + 1..].iter().map(|other| other.invoked);
     let concurrent: BTreeSet<Instant> = concurrent.filter(|other| other.0 < rank).collect();
-    let context = earlier.rev().take(MAX_SHOWN).chain(concurrent.into_iter().rev().take(MAX_SHOWN));
-    let violation = context.fold(violation, |violation, (_, at)| violation.shown_at(at, ""));
+    let mut context: BTreeSet<Instant> = earlier.rev().take(MAX_SHOWN).collect();
+    context.extend(concurrent.into_iter().rev().take(MAX_SHOWN));
+    for result in shown.iter().chain([&format!("{output:?}")]) {
+        context.extend(origin(operations, result, rank).filter(|origin| origin != invoked));
+    }
+    let violation =
+        context.into_iter().fold(violation, |violation, (_, at)| violation.shown_at(at, ""));
     (rank, violation.shown_at(invoked.1, "").shown_at(at, "no order explains this"))
+}
+
+/// Returns the last call before `rank` that has a number in common with a result, such as the push
+/// of a popped value.
+fn origin<M: Model>(operations: &[&Operation<M>], result: &str, rank: usize) -> Option<Instant> {
+    let words = |text: &str| -> BTreeSet<String> {
+        let words = text.split(|character: char| !character.is_alphanumeric());
+        words.filter(|word| word.contains(char::is_numeric)).map(str::to_owned).collect()
+    };
+    let wanted = words(result);
+    let earlier = operations.iter().filter(|operation| operation.invoked.0 < rank);
+    let related = earlier.filter(|other| !words(&format!("{:?}", other.call)).is_disjoint(&wanted));
+    related.map(|operation| operation.invoked).max()
 }

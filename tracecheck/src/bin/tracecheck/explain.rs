@@ -17,6 +17,9 @@ pub(crate) fn list(out: &mut Output) -> anyhow::Result<Status> {
 pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
     let Some(info) = tracecheck::rule(&id.to_ascii_uppercase()) else {
         print_error(&UnknownRule { id: id.to_owned() }.to_string());
+        if id.len() > 3 {
+            print_error("a project's own rules are described in its source code");
+        }
         return Ok(Status::Unreadable);
     };
     out.line(&format!("{} (from lab {})\n", info.id, info.lab))?;
