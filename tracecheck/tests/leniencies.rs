@@ -2,6 +2,9 @@
 //!
 //! A leniency is also a place for a bug to hide, so each one has a trace just inside it and a trace
 //! just beyond it. Missing records are not a leniency: they make a verdict unknown.
+//! [`LENIENCIES`] lists the pairs that are among the rules' cases, and [`pairs`] has the others.
+
+mod pairs;
 
 use crate::cases::{Case, Expect, all};
 use crate::script::{Entry, Script};
@@ -27,6 +30,7 @@ const LENIENCIES: &[(&str, &str)] = &[
     ("K4: a coordinator simulated by the test", "K4: a write is answered before it is committed"),
     ("K7: a simulated server forwards an unknown operation",
      "K7: an operation that was never invoked"),
+    ("L12: from a leader simulated by the test", "L12: changed before it is written"),
     // A crash or an early end cancels what a server still had to do.
     ("S3: crashes, and the run ends", "S3: no election follows"),
     ("E5: crashes", "E5: has an election timeout instead"),
@@ -34,6 +38,7 @@ const LENIENCIES: &[(&str, &str)] = &[
     ("K2: the run is stopped early", "K2: one of two clients never stops"),
     // The disks may be older than the trace.
     ("L4: committed before the trace began", "L4: never committed"),
+    ("L12: two encodings from before the trace", "L12: changed on the disk"),
 
     // Campaigning. An election is not needed if there is a leader or another candidate, and is not
     // possible for a server that is not a voter.
@@ -111,6 +116,9 @@ const LENIENCIES: &[(&str, &str)] = &[
     // A snapshot replaces a log that conflicts with it, and the entries that it covers match.
     ("L10: installed over a different log", "L10: the whole log is cleared first"),
     ("L2: an entry covered by the snapshot", "L2: an entry of another leader"),
+    // Services may encode a state differently, and an entry may leave the state unchanged.
+    ("L12: two encodings, and a copy of the second", "L12: a mixture of two encodings"),
+    ("L12: the same snapshot on all servers", "L12: old data with a new index"),
     // Only the moment at which a reply is sent matters.
     ("L2: entries that are written after the acknowledgement, but before it is sent",
      "D1: a reply before its write"),
@@ -155,6 +163,8 @@ const LENIENCIES: &[(&str, &str)] = &[
      "L8: the last committed entry is never applied"),
     ("K5: two entries applied in one step, and one not executed before the end",
      "K5: an entry is skipped"),
+    ("K5: a snapshot of the state before the last entry",
+     "K5: a snapshot whose index is one too low"),
     // A restarted service has lost its state.
     ("L8: again after a restart", "L8: an entry is applied twice"),
 
@@ -198,13 +208,20 @@ const LENIENCIES: &[(&str, &str)] = &[
      "K4: a follower answers a get without a confirmation"),
     ("K4: a follower that has applied all entries",
      "K4: a follower that has not applied all entries"),
+    // A committed get needs no confirmation.
+    ("K4: a get through the log", "K4: a coordinator answers a get without a confirmation"),
     // An unknown outcome promises nothing, and a service without Raft commits nothing.
     ("K4: a response with an unknown outcome", "K4: a write is answered before it is committed"),
     ("K4: a service without Raft", "K4: a write is answered before it is committed"),
 
     // Serving clients. A server that is added later cannot have joined.
     ("C1: a server that starts later does not delay the system", "C1: one server did not report"),
+    // Some tests start their clients without a controller.
+    ("C1: SystemReady is not recorded", "C1: a client started before the system was ready"),
     // Requests and responses are lost, repeated and delayed.
+    ("K3: only an arrival", "K3: the arrival is not recorded"),
+    ("K3: repeated requests, forwarded twice and answered three times",
+     "K3: the result was recorded in an earlier incarnation"),
     ("K2: a late response after the stop", "K2: a message after the stop"),
     ("K3: repeated requests, forwarded twice and answered three times",
      "K3: one message is recorded twice"),
@@ -212,7 +229,9 @@ const LENIENCIES: &[(&str, &str)] = &[
      "K3: the recorded response differs from the client's result"),
     ("K3: the client gave up, regardless of the recorded response",
      "K3: the recorded response differs from the client's result"),
-    // The programs that use a real cluster need not write a trace (also K7).
+    // Operation numbers only have to increase.
+    ("K7: a retry through another server, then a get", "K7: one number for two operations"),
+    // The programs that use a real cluster need not write a trace.
     ("K3: a real server is the client", "K3: an arrival without a message"),
     // A write whose client gave up may take effect later, or never.
     ("K5: an abandoned write is executed after a later get", "K5: a retry is executed again"),
@@ -220,12 +239,16 @@ const LENIENCIES: &[(&str, &str)] = &[
      "K5: an older write is executed again, another one has no effect"),
     ("K6: sequential operations, one with an unknown outcome",
      "K6: a get returns an overwritten value"),
+    ("K6: a put in progress", "K6: a get returns an overwritten value"),
     // An operation without an effect may be reported as failed.
     ("K6: a failed compare-and-swap had no effect", "K6: a coordinator had proposed it"),
 
     // Moving shards. Repeating a result changes nothing.
     ("G1: a frozen shard repeats a result", "G1: a frozen shard accepts a write"),
     ("G2: a retry at the new owner", "G2: a swap is executed again"),
+    // During a change, either owner may serve a shard, or neither.
+    ("G1: a shard moves", "G1: the old owner still answers gets"),
+    ("G6: a shard moves", "G6: a move without a configuration"),
     // Deleting a shard takes messages, and replicas apply the log at their own pace.
     ("G3: there is still time", "G3: the old copy is kept"),
     ("G5: a slow replica and an old snapshot", "G5: a deleted shard is in a snapshot"),

@@ -3,11 +3,13 @@
 
 use crate::client::connect;
 use crate::cluster::Cluster;
-use crate::harness::simulate;
+use crate::harness::{simulate, simulate_single_server};
+use crate::lab6;
 use crate::setup::Setup;
+use crate::workload::{Mix, Workload};
 use kvclient::KvError;
-use kvclient::protocol::{KvCall, KvRpcRequest, MAX_OPERATION_BYTES, Op, Request};
-use labrpc::schema::Node;
+use kvclient::protocol::{KvCall, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request};
+use labrpc::schema::{Action, Node};
 use raft::core::Server;
 use scenario::{Ending, ExtraTest};
 use std::io::ErrorKind;
@@ -17,7 +19,26 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     vec![
         ("kit_what_nobody_can_take_is_refused_at_once".to_owned(), Box::new(refusals) as _),
         ("kit_the_service_reaches_the_read_index".to_owned(), Box::new(read_index) as _),
+        ("kit_repeated_refusals_are_reported".to_owned(), Box::new(repeated_refusals) as _),
+        ("kit_refused_votes_are_reported".to_owned(), Box::new(lab6::kit::refused_votes) as _),
     ]
+}
+
+/// The server responds to every request, so the report must not say that it is silent.
+fn repeated_refusals() -> anyhow::Result<()> {
+    let run = simulate_single_server(1, Setup::new("kit_refused", 1), async |world| {
+        world.refuse_all(Refusal::Busy);
+        let workload = Workload::start_single_server(&world, 1, Mix { gets: 0, ..Mix::default() });
+        world.sleep_ms(1).await;
+        workload.finish(1_000).await
+    });
+    let Ending::Expectation(failure) = run.ending else { anyhow::bail!("{:?}", run.ending) };
+    let results = run.records.iter().filter(|record| record.event.action() == Action::PutResult);
+    let refusals = Vec::from_iter(results.map(|record| record.at));
+    let start = format!("s1 refused c1/1 {} times, and its client still had no", refusals.len());
+    anyhow::ensure!(failure.sentence.starts_with(&start), "{failure:?}");
+    anyhow::ensure!(Some(&failure.witnesses[0].at) == refusals.last(), "{failure:?}");
+    Ok(())
 }
 
 /// A new leader's last entry is its no-op, which the service never receives.

@@ -19,6 +19,8 @@ mod script;
 mod steps;
 mod world;
 
+pub(crate) mod kit;
+
 use crate::check::DESIGN;
 use scenario::Scenario;
 pub(crate) use script::play;

@@ -1,5 +1,6 @@
-//! Lab 6: follows the trace to explain why an operation or a change is stuck.
+//! Lab 6: follows the trace to explain why an operation, a change or an election is stuck.
 
+use crate::raft::Ballots;
 use labrpc::schema::{Event, Index, KvKind, Node, Record, ShardStatus, Stamp};
 use raftlab_types::sorted::SortedMap;
 use raftlab_types::{GroupId, KvCall, KvOutcome, Layout, Op, SHARDS, Shard, ShardConfig, shard_of};
@@ -34,6 +35,8 @@ pub struct Observer {
     /// The shard and the receiver of each controller's last command, unless it has written the
     /// layout since.
     pub last_commands: SortedMap<Node, (Shard, GroupId)>,
+    /// Separate for each group, so that a report does not name the leaders of other groups.
+    pub ballots: SortedMap<GroupId, Ballots>,
 }
 
 /// Returns the group of a server.
@@ -44,6 +47,14 @@ fn group_of(node: Node) -> Option<GroupId> {
 impl Observer {
     pub fn observe(&mut self, record: &Record) {
         let node = record.at.node;
+        let subject = match record.event {
+            Event::Crash { server_id } => server_id.into(),
+            _ => node,
+        };
+        if let Some(group) = group_of(subject) {
+            self.ballots.get_or_default(group).observe(record);
+        }
+
         match &record.event {
             Event::ShardState { index, shard, holding } => {
                 self.record_status(node, *index, *shard, holding.status)

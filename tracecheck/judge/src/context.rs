@@ -17,7 +17,7 @@ pub mod shards;
 pub use clients::op_of;
 pub(crate) use clients::{Clients, Invocation, LastOperation, is_client};
 pub(crate) use commits::Commit;
-pub(crate) use links::{Request, RequestLookup};
+pub(crate) use links::{MAX_SENT_PER_LINK, Request, RequestLookup};
 pub(crate) use log::{EntryLookup, Log, Slot};
 pub(crate) use members::Members;
 pub(crate) use per_server::PerServer;

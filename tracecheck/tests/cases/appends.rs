@@ -3,6 +3,7 @@
 use super::Cases;
 use crate::script::{Entry, Script};
 use tracecheck::schema::{Action, Kind, Role};
+use tracecheck::{Verdict, judge_text};
 
 pub(super) fn cases() -> Vec<Cases> {
     vec![append_only(), confirmation_cases(), conflict_cases()]
@@ -166,4 +167,20 @@ fn conflict_cases() -> Cases {
             with_old_entries().send(1, Kind::AppendRequest, 2, 3).log(2, 1, 1).appended(1, 2, 3).write_from(2, 2, &[])
                 .end(),
             "the request that s2 handled at s2#4 is missing")
+}
+
+#[test]
+fn a_storm_of_requests_is_explained() {
+    let verdict_after = |later: usize| {
+        let entries = [(1, 1, 0)];
+        let mut script = Script::with_leader();
+        script.write(1, &entries).each(0..=later, |run, _| run.append(1, 2, 1, (0, 0), &entries));
+        script.log(2, 1, 1).recv_earlier(2, 1, later, &[]).write(2, &entries).agree(2, 1, 1, 1);
+        let (_, verdicts) = judge_text(&script.end().text()).expect("the script is a valid trace");
+        verdicts.get("L2").cloned()
+    };
+    assert_eq!(verdict_after(32_767), Some(Verdict::Pass(1)));
+    let Some(Verdict::Unknown(reason)) = verdict_after(32_768) else { panic!("L2 is decided") };
+    let start = "s1 sent at least 32768 more AppendEntries to s2 while the one that s2#7 answers";
+    assert!(reason.starts_with(start) && reason.contains("answers every reply"), "{reason}");
 }

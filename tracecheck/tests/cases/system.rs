@@ -16,7 +16,7 @@ impl Script {
         self.push(Node::Run, event, None, Some(cause))
     }
 
-    fn ready(&mut self) -> &mut Script {
+    pub(crate) fn ready(&mut self) -> &mut Script {
         self.emit(Node::Run, Event::SystemReady {})
     }
 
@@ -25,7 +25,7 @@ impl Script {
         self.begin(1).invoke(op(1, 1), &put("x", "a"))
     }
 
-    fn joins(&mut self, numbers: &[u8]) -> &mut Script {
+    pub(crate) fn joins(&mut self, numbers: &[u8]) -> &mut Script {
         self.each(numbers, |script, number| {
             script.joining(*number).joined(*number).report_joined(*number)
         })

@@ -304,7 +304,10 @@ impl World {
         self.wait_until(10_000, || self.leader(group).is_some()).await;
         self.leader(group).ok_or_else(|| {
             let message = format!("{group} did not elect a leader within 10 s.");
-            unmet("§5.2", message, "Its servers are running, so they should elect one.", Vec::new())
+            let expected = "Its servers are running, so they should elect one.";
+            let failure = unmet("§5.2", message, expected, Vec::new());
+            let ballots = &mut self.observer.borrow_mut().ballots;
+            ballots.get_or_default(group).explain(&self.servers(group), failure)
         })
     }
 

@@ -12,7 +12,7 @@ use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
 /// The maximum number of sent messages retained per pair of servers. The adversary holds a message
 /// back for seconds, in which a leader with a wide window sends thousands of others.
-const MAX_SENT_PER_LINK: usize = 32_768;
+pub(crate) const MAX_SENT_PER_LINK: usize = 32_768;
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Request {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RequestLookup<'a> {
     Request(&'a Request),
-    /// The request was sent so long ago that it has been evicted.
+    /// The request has been evicted by [`MAX_SENT_PER_LINK`] later ones on its link.
     Forgotten,
     /// The sender did not record the request.
     Unrecorded,

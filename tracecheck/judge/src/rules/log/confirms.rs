@@ -1,8 +1,8 @@
 //! A follower acknowledges only entries that it has (L2).
 
-use crate::context::{Context, EntryLookup, RequestLookup};
+use crate::context::{Context, EntryLookup, MAX_SENT_PER_LINK, RequestLookup};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Record};
+use tracecheck_schema::{Action, Event, Record, Server, Stamp};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
@@ -25,6 +25,16 @@ the prevLogTerm check for heartbeats; acknowledging entries that were not append
 
 struct ValidConfirms;
 
+/// Explains why the judge no longer has the request that a follower acknowledges at `at`.
+fn describe_storm(leader: Server, follower: Server, at: Stamp) -> String {
+    format!(
+        "{leader} sent at least {MAX_SENT_PER_LINK} more AppendEntries to {follower} while the one \
+         that {at} answers was in flight, too many for the judge to keep. Usually, this means that \
+         the leader answers every reply with another AppendEntries, even if it has nothing new to \
+         send"
+    )
+}
+
 impl Rule for ValidConfirms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
@@ -37,10 +47,8 @@ impl Rule for ValidConfirms {
             Some((from, RequestLookup::Request(request))) if from == to => request,
             // A scripted server might not record what it sends.
             _ if !cx.is_judged(to) => return,
-            Some((_, RequestLookup::Forgotten)) => {
-                return tally.unknown(|| {
-                    format!("the request that {} answers is too old to be retained", record.at)
-                });
+            Some((leader, RequestLookup::Forgotten)) => {
+                return tally.unknown(|| describe_storm(leader, server, record.at));
             }
             _ => {
                 return tally
