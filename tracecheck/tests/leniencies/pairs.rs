@@ -198,7 +198,7 @@ fn executions() {
             run.executes(1, (3, 21), op(2, 1), &read, value(observed))
         });
     }
-    // Nobody waits for the result of a client's earlier operation.
+    // A client no longer waits for the result of an earlier operation.
     executed.returns(OP, done()).invoke(NEXT, &put("x", "b"));
     executed.executes(1, (3, 12), NEXT, &put("x", "b"), done());
     pair("K5", &executed, [(OP, "a"), (NEXT, "b")], |run, (op, written)| {
