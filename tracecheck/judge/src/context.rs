@@ -359,12 +359,10 @@ impl Context {
         record.server().filter(|server| self.is_judged(*server))
     }
 
-    /// Whether the test simulates any server of the current group. Such a server's actions may go
-    /// unrecorded.
+    /// Whether the test simulates any server. Such a server's actions may go unrecorded, unlike
+    /// those of a project's server that has not started Raft.
     pub(crate) fn has_scripted_server(&self) -> bool {
-        self.scripted != ServerSet::default()
-            && (self.group.is_none()
-                || self.all_servers.iter().any(|other| !self.is_judged(*other)))
+        self.scripted != ServerSet::default() && self.embedded == ServerSet::default()
     }
 
     pub(crate) fn server(&self, server: Server) -> Option<&ServerView> {

@@ -55,15 +55,8 @@ fn servers_of_projects() {
         run.each(started, starts_raft).record(2, declare())
     });
     pair("S1", &project, [2, 1], starts_raft);
-    // Until all servers of its own group have started, one of them may be an unrecorded leader.
-    pair("L10", &project, [[2, 4], [2, 3]], |run, started| {
-        run.each(started, starts_raft).snapshot(1, 1, 1, 7)
-    });
-    // This holds again while one of them is restarting.
-    starts_raft(&mut project, 3);
-    pair("L10", &project, [None, Some(2)], |run, started| {
-        run.record(2, declare()).each(started, starts_raft).snapshot(1, 1, 1, 7)
-    });
+    // That excuses nothing in the rest of its group.
+    pair("L10", &project, [3, 1], |run, server| run.snapshot(server, 1, 1, 7));
 }
 
 #[test]
