@@ -113,10 +113,11 @@ impl EtcdServer {
         }
 
         let ctx = ServerContext { session, shared: self.0 };
-        if prefix == PREFACE {
-            grpc::serve(AuthorityRepair::new(stream, prefix), ctx).await
+        let stream = PrefixedStream::new(prefix, stream);
+        if stream.prefix == PREFACE {
+            grpc::serve(stream, ctx).await
         } else {
-            gateway::serve(PrefixedStream { prefix, stream }, ctx).await
+            gateway::serve(stream, ctx).await
         }
     }
 }
@@ -125,6 +126,14 @@ impl EtcdServer {
 struct PrefixedStream<S> {
     prefix: Vec<u8>,
     stream: S,
+    /// Set for HTTP/2.
+    repair: Option<AuthorityRepair>,
+}
+
+impl<S> PrefixedStream<S> {
+    fn new(prefix: Vec<u8>, stream: S) -> Self {
+        PrefixedStream { repair: (prefix == PREFACE).then(Default::default), prefix, stream }
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
@@ -134,7 +143,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.prefix.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, buffer);
+            let start = buffer.filled().len();
+            let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+            if let Some(repair) = &mut self.repair {
+                repair.repair(&mut buffer.filled_mut()[start..]);
+            }
+            return result;
         }
         let length = self.prefix.len().min(buffer.remaining());
         buffer.put_slice(&self.prefix[..length]);
@@ -150,6 +164,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffers: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, buffers)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
