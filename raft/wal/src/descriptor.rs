@@ -84,4 +84,12 @@ impl Descriptor {
     pub fn file_name(&self) -> String {
         format!("{:020}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
     }
+
+    /// Returns the index in a snapshot's file name, or `None` for any other name.
+    pub(crate) fn index_in(name: &str) -> Option<Index> {
+        let (index, rest) = name.strip_suffix(".snapshot")?.split_once('-')?;
+        let (term, checksum) = rest.split_once('-')?;
+        let is_valid = term.parse::<u64>().is_ok() && u32::from_str_radix(checksum, 16).is_ok();
+        index.parse().ok().filter(|_| is_valid && index.len() == 20)
+    }
 }

@@ -138,9 +138,7 @@ impl Housekeeper {
         // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
         let is_obsolete = |name: &String| {
             let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
-            let is_snapshot = snapshot.ends_with(".snapshot");
-            is_snapshot
-                && parse_index(name) <= Some(newest.index)
+            Descriptor::index_in(snapshot).is_some_and(|index| index <= newest.index)
                 && !retained_names.contains(&Some(name.clone()))
         };
         for name in self.folder.names()?.into_iter().filter(is_obsolete) {
@@ -163,9 +161,4 @@ impl Housekeeper {
         }
         self.verified_index.get() == snapshot.index
     }
-}
-
-/// Parses the index from a snapshot's file name.
-fn parse_index(name: &str) -> Option<u64> {
-    name.split('-').next()?.parse().ok()
 }

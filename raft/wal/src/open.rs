@@ -11,7 +11,7 @@ use crate::error::io_context;
 use crate::files::{Folder, is_full};
 use crate::identity::IdentityFile;
 use crate::metadata::LogMetadata;
-use crate::pool::{self, OpenSegment, Pool};
+use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool};
 use crate::record::Records;
 use crate::recover::recover;
 use crate::recovery::{Damage, Recovery, Tail};
@@ -110,6 +110,13 @@ fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFil
     Ok(owner)
 }
 
+/// Whether a file is a snapshot or a segment that was being written. Operators may have stored other
+/// files in the directory.
+fn is_unfinished(name: &str) -> bool {
+    name.strip_suffix(NEW_SUFFIX)
+        .is_some_and(|stem| stem == FREE_SEGMENT || stem.parse::<u64>().is_ok())
+}
+
 /// Creates an empty log. Starts over if a crash interrupted an earlier attempt.
 fn create_log(
     folder: &Arc<dyn Folder>,
@@ -119,11 +126,8 @@ fn create_log(
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
     let create = || {
-        for name in folder
-            .names()?
-            .iter()
-            .filter(|name| name.ends_with(".segment") || name.ends_with(NEW_SUFFIX))
-        {
+        let is_segment = |name: &str| pool::segment_number(name).is_some() || name == FREE_SEGMENT;
+        for name in folder.names()?.iter().filter(|name| is_segment(name) || is_unfinished(name)) {
             folder.remove(name)?;
         }
         folder.sync()?;
@@ -186,7 +190,7 @@ fn resume_log(
     }
 
     let resume = || {
-        for name in folder.names()?.iter().filter(|name| name.ends_with(NEW_SUFFIX)) {
+        for name in folder.names()?.iter().filter(|name| is_unfinished(name)) {
             folder.remove(name)?;
         }
 

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// The name of a file that can be reused as a segment.
-const FREE_SEGMENT: &str = "free.segment";
+pub(crate) const FREE_SEGMENT: &str = "free.segment";
 /// New files are filled with zeros in blocks of this size.
 const FILL_BLOCK: u64 = 1 << 20;
 

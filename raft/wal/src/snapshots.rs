@@ -159,9 +159,9 @@ impl Snapshots {
     pub fn receive(&self, descriptor: &Descriptor) -> io::Result<SnapshotReceiver> {
         let name = format!("{}{PART_SUFFIX}", descriptor.file_name());
         let mut started = false;
-        for other in
-            self.inner.folder.names()?.into_iter().filter(|other| other.ends_with(PART_SUFFIX))
-        {
+        let is_part =
+            |name: &String| name.strip_suffix(PART_SUFFIX).and_then(Descriptor::index_in).is_some();
+        for other in self.inner.folder.names()?.into_iter().filter(is_part) {
             if other == name {
                 started = true;
             } else {

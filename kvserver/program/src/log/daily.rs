@@ -1,8 +1,9 @@
-//! Writes the log to a directory, with one file per day and a limited number of files.
+//! Writes the log to a directory, with one file per day, and deletes those that have expired.
 //!
-//! `tracing-appender` names the files, starts a new one each day (in UTC) and removes the oldest.
-//! It does not report write errors and keeps writing to a deleted file, so this module checks for
-//! both and reports an error once. The terminal still receives every line.
+//! `tracing-appender` names the files and starts a new one each day (in UTC). It does not report
+//! write errors and keeps writing to a deleted file, so this module checks for both and reports an
+//! error once. The terminal still receives every line. The library's own cleanup is not used,
+//! because it ignores dates and deletes any file whose name ends in `log`.
 //!
 //! Invariant: no server thread blocks on the log disk. If more than 100,000 lines are queued,
 //! further lines are dropped from the file.
@@ -11,6 +12,7 @@ use super::journal::priority;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 use tracing::Level;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_appender::rolling::{RollingFileAppender, Rotation};
@@ -19,27 +21,50 @@ use tracing_appender::rolling::{RollingFileAppender, Rotation};
 /// dropped last; dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
     let file = open_appender(&folder, days)?;
-    Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, error_reported: false }))
+    let log = DailyLog { folder, days, file, day: day(SystemTime::now()), error_reported: false };
+    Ok(tracing_appender::non_blocking(log))
 }
 
 fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> {
     fs::create_dir_all(folder)?;
-    // Keep one extra file for the current day.
-    let appender = RollingFileAppender::builder().rotation(Rotation::DAILY).max_log_files(days + 1);
+    let oldest_day = day(SystemTime::now()).saturating_sub(days as u64);
+    for file in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let is_expired =
+            file.file_name().to_str().and_then(day_in_name).is_some_and(|day| day < oldest_day);
+        if is_expired && file.file_type().is_ok_and(|kind| kind.is_file()) {
+            // If this fails, it is tried again the next day.
+            let _ = fs::remove_file(file.path());
+        }
+    }
+    let appender = RollingFileAppender::builder().rotation(Rotation::DAILY);
     appender.filename_suffix("log").build(folder).map_err(io::Error::other)
+}
+
+/// Returns the number of days since the Unix epoch.
+fn day(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / (24 * 3600)
+}
+
+/// Returns the day of a log file, or `None` if the server does not write files with this name.
+fn day_in_name(name: &str) -> Option<u64> {
+    let date = name.strip_suffix(".log").filter(|date| date.len() == "2026-01-31".len())?;
+    humantime::parse_rfc3339(&format!("{date}T00:00:00Z")).ok().map(day)
 }
 
 struct DailyLog {
     folder: PathBuf,
     days: usize,
     file: RollingFileAppender,
+    /// The day of the last line.
+    day: u64,
     /// Whether the current write error has been reported.
     error_reported: bool,
 }
 
 impl DailyLog {
     fn try_write(&mut self, line: &[u8]) -> io::Result<()> {
-        if !self.folder.exists() {
+        let today = day(SystemTime::now());
+        if std::mem::replace(&mut self.day, today) != today || !self.folder.exists() {
             self.file = open_appender(&self.folder, self.days)?;
         }
         self.file.write_all(line)

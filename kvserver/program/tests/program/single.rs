@@ -10,6 +10,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
+use std::time::{Duration, SystemTime};
 
 #[test]
 fn a_single_server_starts_logs_and_stops() {
@@ -135,9 +136,15 @@ fn json_log_lines_are_valid(cluster: &Cluster) {
 
 fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
     fs::create_dir_all(cluster.folder().join("log/s1")).expect("a temporary directory");
-    for day in 1..=5 {
-        fs::write(cluster.folder().join(format!("log/s1/2020-01-0{day}.log")), "old")
-            .expect("the file is written");
+    let file = |name: &str| cluster.folder().join(format!("log/s1/{name}.log"));
+    let date = |days_ago: u64| {
+        let time = SystemTime::now() - Duration::from_secs(days_ago * 24 * 3600);
+        humantime::format_rfc3339(time).to_string()[..10].to_owned()
+    };
+    // The expired file is the last one to be created.
+    let names = [date(1), "2020-01-01.old".to_owned(), "incident".to_owned(), date(3)];
+    for name in &names {
+        fs::write(file(name), "old").expect("the file is written");
     }
     let start = || {
         let mut command = kvserver(&SINGLE_SERVER);
@@ -149,10 +156,7 @@ fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
     wait_for("the line is in the log directory", || {
         read_log(cluster.folder()).filter(|log| log.contains(&leader_line))
     });
-    assert_eq!(
-        fs::read_dir(cluster.folder().join("log/s1")).expect("the directory exists").count(),
-        3
-    );
+    assert_eq!(names.map(|name| file(&name).exists()), [true, true, true, false]);
 
     // If the directory is deleted, the next log line recreates it.
     fs::remove_dir_all(cluster.folder().join("log")).expect("the directory exists");

@@ -35,6 +35,11 @@ fn a_restarted_server_recovers_its_data() {
     let path = folder.path().join("deep/in/data");
     for incarnation in 0..4 {
         let mut wal = open(&path);
+        // An operator's files outlast restarts and snapshots.
+        for file in ["node.yaml.new", "1-before-upgrade.snapshot"].map(|name| path.join(name)) {
+            assert_eq!(file.exists(), incarnation > 0, "{file:?}");
+            fs::write(file, "").expect("the disk has space");
+        }
         assert_eq!(wal.incarnation(), incarnation + 1);
         let saved = wal.load();
         let first = saved.log.last_index() + 1;
@@ -65,7 +70,7 @@ fn a_restarted_server_recovers_its_data() {
     let snapshots = fs::read_dir(&path).expect("it exists").flatten();
     let snapshots =
         snapshots.filter(|file| file.path().extension().is_some_and(|end| end == "snapshot"));
-    assert!(snapshots.count() <= 3);
+    assert!(snapshots.count() <= 3 + 1, "one is the operator's");
 }
 
 #[test]
