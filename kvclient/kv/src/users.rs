@@ -169,6 +169,8 @@ async fn overview(requester: &Requester) -> Result<Overview, Failure> {
 
 /// Makes a change at most once.
 async fn send(requester: &Requester, request: AuthRequest) -> Result<(), Failure> {
+    // Unlike a change, a query can tell that the servers are too old.
+    query(requester, AuthRequest::WhoAmI).await?;
     requester
         .send_once(async |node: &NodeClient| node.auth(context(), request.clone()).await)
         .await
@@ -176,7 +178,14 @@ async fn send(requester: &Requester, request: AuthRequest) -> Result<(), Failure
 }
 
 pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<(), Failure> {
-    let overview = overview(requester).await?;
+    // The overview grows with the number of users, so it is fetched only where it is needed.
+    let overview = match &command {
+        UserCommand::Add { roles, .. } if roles.is_empty() => Overview::default(),
+        UserCommand::Delete { .. } | UserCommand::Grant { .. } | UserCommand::Revoke { .. } => {
+            Overview::default()
+        }
+        _ => overview(requester).await?,
+    };
     let change = match command {
         UserCommand::Add { user, roles, no_password } => {
             // Otherwise the user would be created with only some of the roles.
@@ -232,7 +241,6 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
 }
 
 pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<(), Failure> {
-    let overview = overview(requester).await?;
     let change = match command {
         RoleCommand::Add { role } => AuthChange::AddRole { role },
         RoleCommand::Delete { role } => AuthChange::DeleteRole { role },
@@ -250,10 +258,12 @@ pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<
         RoleCommand::Revoke { role, keys } => {
             AuthChange::RevokePermission { role, keys: keys.into() }
         }
-        RoleCommand::List { json: true } => return json(&overview.to_json()["roles"]),
+        RoleCommand::List { json: true } => {
+            return json(&overview(requester).await?.to_json()["roles"]);
+        }
         RoleCommand::List { json: false } => {
             let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
-            for (name, permissions) in &overview.roles {
+            for (name, permissions) in &overview(requester).await?.roles {
                 let row_of = |access: &str, keys: &str| {
                     vec![escape_line(name), access.to_owned(), keys.to_owned()]
                 };

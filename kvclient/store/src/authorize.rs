@@ -3,8 +3,13 @@
 //! Invariant: the decision for a key depends only on the permissions, not on whether the key
 //! exists. A transaction needs the permissions for both of its branches.
 
-use crate::auth::{Access, Auth, AuthError, Caller, Permission, ROOT, User};
+use crate::auth::{Access, Auth, AuthError, Caller, ROOT, User};
 use crate::{Bytes, Command, Keys, LeaseId, Operation, Store};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The number of ranges and users after which the cache starts over.
+const MAX_CACHED_RANGES: usize = 100_000;
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug)]
@@ -65,8 +70,9 @@ impl Store {
                 .ok_or(AuthError::InvalidToken)?,
             None => user.ok_or(AuthError::UnknownCertificate)?,
         };
-        let is_allowed =
-            user.roles.contains(ROOT) || Rights { store: self, name, user }.satisfies(requirement);
+        let rights =
+            || Rights { store: self, name, user, grants: self.grants.get(&self.auth, name, user) };
+        let is_allowed = user.roles.contains(ROOT) || rights().satisfies(requirement);
         if is_allowed { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 }
@@ -76,6 +82,7 @@ struct Rights<'a> {
     store: &'a Store,
     name: &'a str,
     user: &'a User,
+    grants: Arc<Grants>,
 }
 
 impl Rights<'_> {
@@ -140,34 +147,64 @@ impl Rights<'_> {
         if access == Access::ReadWrite {
             return self.covers(Access::Read, keys) && self.covers(Access::Write, keys);
         }
-        let mut next = keys.first().clone();
-        loop {
-            let mut permissions = self.store.auth.permissions(self.user, access);
-            let Some(permission) = permissions.find(|permission| permission.keys.contains(&next))
-            else {
-                return false;
-            };
-            next = match (&permission.keys, keys) {
-                (Keys::From(_), _) | (_, Keys::One(_)) => return true,
-                (Keys::Range(_, end), _) => end.clone(),
-                (Keys::One(key), _) => [key, &[0][..]].concat().into(),
-            };
-            if !keys.contains(&next) {
-                return true;
-            }
+        let ranges = &self.grants[usize::from(access == Access::Write)];
+        let earlier = &ranges[..ranges.partition_point(|(start, _)| start <= keys.first())];
+        earlier.last().is_some_and(|(_, end)| {
+            end.as_ref().is_none_or(|end| keys.first() < end && !keys.contains(end))
+        })
+    }
+}
+
+/// The ranges that a user may read, and those that the user may write. They are sorted and do not
+/// touch. A range has a first key and an exclusive end, if any.
+type Grants = [Vec<(Bytes, Option<Bytes>)>; 2];
+
+/// The grants of active users, so that a check does not depend on the number of their permissions.
+/// Holds the revision of [`Auth`] that they come from, and their size.
+#[derive(Debug, Default)]
+pub(crate) struct GrantCache(Mutex<(u64, usize, BTreeMap<String, Arc<Grants>>)>);
+
+impl Clone for GrantCache {
+    fn clone(&self) -> GrantCache {
+        GrantCache::default()
+    }
+}
+
+impl GrantCache {
+    fn get(&self, auth: &Auth, name: &str, user: &User) -> Arc<Grants> {
+        let (revision, size, users) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match users.get(name) {
+            Some(grants) if *revision == auth.revision => return grants.clone(),
+            _ if *revision == auth.revision && *size < MAX_CACHED_RANGES => {}
+            _ => (*revision, *size, *users) = (auth.revision, 0, BTreeMap::new()),
         }
+        let grants =
+            Arc::new([Access::Read, Access::Write].map(|access| auth.ranges(user, access)));
+        *size += 1 + grants[0].len() + grants[1].len();
+        users.insert(name.to_owned(), grants.clone());
+        grants
     }
 }
 
 impl Auth {
-    fn permissions<'a>(
-        &'a self,
-        user: &'a User,
-        access: Access,
-    ) -> impl Iterator<Item = &'a Permission> {
+    fn ranges(&self, user: &User, access: Access) -> Vec<(Bytes, Option<Bytes>)> {
         let permissions = user.roles.iter().filter_map(|role| self.roles.get(role)).flatten();
-        permissions.filter(move |permission| {
-            permission.access == access || permission.access == Access::ReadWrite
-        })
+        let mut ranges: Vec<(Bytes, Option<Bytes>)> = permissions
+            .filter(|permission| [access, Access::ReadWrite].contains(&permission.access))
+            .map(|permission| match &permission.keys {
+                Keys::One(key) => (key.clone(), Some([key, &[0][..]].concat().into())),
+                Keys::Range(start, end) => (start.clone(), Some(end.clone())),
+                Keys::From(start) => (start.clone(), None),
+            })
+            .collect();
+        ranges.sort_unstable();
+        ranges.dedup_by(|(start, end), (_, merged_end)| {
+            let touches = merged_end.as_ref().is_none_or(|merged_end| *start <= *merged_end);
+            if touches {
+                *merged_end = merged_end.take().zip(end.take()).map(|(old, new)| old.max(new));
+            }
+            touches
+        });
+        ranges
     }
 }

@@ -30,6 +30,7 @@ pub struct Store {
     /// do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
     pub(crate) auth: Auth,
+    pub(crate) grants: crate::authorize::GrantCache,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) max_history_bytes: u64,
@@ -63,6 +64,7 @@ impl Store {
             leases: BTreeMap::new(),
             metadata: BTreeMap::new(),
             auth: Auth::default(),
+            grants: Default::default(),
             readers: Vec::new(),
             max_history_bytes: bytes,
         }

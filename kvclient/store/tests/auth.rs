@@ -63,6 +63,12 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
             assert_eq!(result.is_ok(), expected, "{requested:?} with {permissions:?}");
             allowed_count += usize::from(expected);
         }
+        // What earlier checks have cached ends with the next change.
+        for role in (0..permissions.len()).map(|number| number.to_string()) {
+            store.execute(&Command::Auth(AuthChange::DeleteRole { role })).expect("it exists");
+        }
+        let Permission { access, keys } = &permissions[0];
+        assert!(store.authorize(&ann, Requirement::Keys(*access, keys)).is_err());
     }
     assert!((1_000..5_000).contains(&allowed_count), "{allowed_count}");
 }

@@ -108,6 +108,9 @@ pub(crate) struct Connections {
 #[derive(Default)]
 struct ConnectionTable {
     open: BTreeMap<u64, Arc<Connection>>,
+    /// What remains of the last search for idle connections, with the next one to close at the end.
+    /// Without it, every new connection would examine all the others.
+    candidates: Vec<((Activity, Instant), u64)>,
     next_id: u64,
     /// Whether a warning about the limit has been logged.
     warned: bool,
@@ -147,7 +150,7 @@ impl Connections {
                 Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
                 _ => since.elapsed() > STALL_TIMEOUT,
             };
-            let has_capacity = table.close_idle(is_idle)
+            let has_capacity = table.close_candidate(is_idle)
                 || count < self.limit + RESERVED_CONNECTIONS
                 || table.close_idle(|(activity, _)| activity <= Activity::Queued);
             if !has_capacity {
@@ -190,6 +193,29 @@ impl ConnectionTable {
         else {
             return false;
         };
+        self.close(id, activity);
+        true
+    }
+
+    /// Like [`close_idle`](Self::close_idle), but searches only when no candidate is left.
+    fn close_candidate(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
+        loop {
+            while let Some((seen, id)) = self.candidates.pop() {
+                if self.open.get(&id).is_some_and(|connection| connection.activity() == seen) {
+                    self.close(id, seen.0);
+                    return true;
+                }
+            }
+            let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
+            self.candidates.extend(activities.filter(|(activity, _)| may_close(*activity)));
+            self.candidates.sort_unstable_by(|first, second| second.cmp(first));
+            if self.candidates.is_empty() {
+                return false;
+            }
+        }
+    }
+
+    fn close(&mut self, id: u64, activity: Activity) {
         // Stop counting the connection now, even though closing it takes a moment.
         if let Some(connection) = self.open.remove(&id) {
             if activity == Activity::Queued {
@@ -198,7 +224,6 @@ impl ConnectionTable {
                 connection.close.notify_one()
             }
         }
-        true
     }
 }
 

@@ -9,6 +9,7 @@
 //! - A correct password does not shorten the pauses of somebody who is guessing from the same
 //!   address.
 
+use crate::access::recent::Recent;
 use crate::access::tokens::{self, Tokens};
 use crate::secrets::random_bytes;
 use hmac_sha256::HMAC;
@@ -16,7 +17,7 @@ use kv_store::Bytes;
 use kv_store::auth::{Auth, AuthError, Caller, Secret, User};
 use labrpc::system::{run_blocking, unix_time};
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -56,7 +57,6 @@ struct Failures {
 /// The attempts for one user from one address.
 struct Attempts {
     attempt_lock: Mutex<()>,
-    last_use: Cell<Instant>,
     failures: Cell<Failures>,
     /// The last correct password. HTTP clients send their password with every request.
     verified_password: Cell<Option<Fingerprint>>,
@@ -102,7 +102,7 @@ type Source = (Option<IpAddr>, Option<String>);
 
 /// The login state of one server.
 pub(crate) struct Logins {
-    attempts: RefCell<HashMap<Source, Rc<Attempts>>>,
+    attempts: RefCell<Recent<Source, Rc<Attempts>>>,
     tokens: RefCell<Tokens>,
     hash_permits: Semaphore,
     fingerprint_key: [u8; 32],
@@ -234,21 +234,17 @@ impl Logins {
 
     fn attempts(&self, source: Source) -> Rc<Attempts> {
         let mut by_source = self.attempts.borrow_mut();
-        if by_source.len() == by_source.capacity() && !by_source.contains_key(&source) {
-            by_source.retain(|_, attempts| attempts.last_use.get().elapsed() < ATTEMPT_TTL);
-        }
+        by_source.touch(&source, unix_time(), ATTEMPT_TTL);
 
         let now = Instant::now();
-        let attempts = by_source.entry(source).or_insert_with(|| {
+        let attempts = by_source.current.entry(source).or_insert_with(|| {
             Rc::new(Attempts {
                 attempt_lock: Mutex::default(),
-                last_use: Cell::new(now),
                 failures: Cell::new(Failures { count: 0, last: now }),
                 verified_password: Cell::default(),
                 wrong_passwords: RefCell::default(),
             })
         });
-        attempts.last_use.set(now);
         attempts.clone()
     }
 

@@ -5,7 +5,7 @@ use crate::access::session::Session;
 use crate::secrets;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials, Overview, UserInfo};
 use kv_cluster::protocol::NodeError;
-use kv_store::auth::{Auth, AuthChange, AuthError, Caller};
+use kv_store::auth::{Auth, AuthChange, AuthError, Caller, User};
 use kv_store::{Command, Requirement};
 
 /// The longest name of a new user or role. It must fit into a handshake and into a header.
@@ -96,17 +96,16 @@ impl Session {
 
 /// Returns all users and roles, or only those of `user_filter`.
 fn overview(auth: &Auth, user_filter: Option<&Caller>) -> Overview {
-    let users = auth
-        .users
-        .iter()
-        .filter(|(name, _)| user_filter.is_none_or(|caller| caller.name() == Some(name)));
-    let users = users.map(|(name, user)| {
+    let info = |(name, user): (&String, &User)| {
         (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
-    });
-    let mut overview =
-        Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
-    overview.roles.retain(|role, _| {
-        user_filter.is_none() || overview.users.values().any(|user| user.roles.contains(role))
-    });
-    overview
+    };
+    let enabled = auth.enabled;
+    let Some(caller) = user_filter else {
+        let users = auth.users.iter().map(info).collect();
+        return Overview { enabled, users, roles: auth.roles.clone() };
+    };
+    let user = caller.name().and_then(|name| auth.users.get_key_value(name));
+    let roles = user.iter().flat_map(|(_, user)| &user.roles);
+    let roles = roles.filter_map(|role| Some((role.clone(), auth.roles.get(role)?.clone())));
+    Overview { enabled, users: user.map(info).into_iter().collect(), roles: roles.collect() }
 }

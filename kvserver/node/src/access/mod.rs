@@ -15,6 +15,7 @@
 pub(crate) mod audit;
 pub(crate) mod logins;
 mod manage;
+mod recent;
 mod rpc;
 pub(crate) mod session;
 mod tokens;

@@ -4,12 +4,12 @@
 //! A token is valid for an hour. After that, a server keeps accepting it as long as it is in use
 //! there, because some etcd clients rely on that and never log in again.
 
+use crate::access::recent::Recent;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac_sha256::HMAC;
 use kv_store::auth::{Auth, AuthError, Caller, Secret};
 use labrpc::{decode, encode};
-use std::collections::HashMap;
 use std::time::Duration;
 
 const LIFETIME: Duration = Duration::from_secs(3_600);
@@ -22,8 +22,7 @@ pub(super) struct Tokens {
     /// The key with which they were verified.
     key: Secret<kv_store::Bytes>,
     /// The caller and the last use of each token.
-    in_use: HashMap<String, (Caller, Duration)>,
-    last_cleanup: Duration,
+    in_use: Recent<String, (Caller, Duration)>,
 }
 
 pub(super) fn issue(auth: &Auth, caller: &Caller, now: Duration) -> Secret<String> {
@@ -45,13 +44,10 @@ impl Tokens {
         if self.key != auth.token_key {
             *self = Tokens { key: auth.token_key.clone(), ..Tokens::default() };
         }
-        if !is_recent(self.last_cleanup) {
-            self.in_use.retain(|_, (_, last_use)| is_recent(*last_use));
-            self.last_cleanup = now;
-        }
 
+        self.in_use.touch(token, now, IDLE_TIMEOUT);
         if let Some((caller, last_use)) =
-            self.in_use.get_mut(token).filter(|(_, last_use)| is_recent(*last_use))
+            self.in_use.current.get_mut(token).filter(|(_, last_use)| is_recent(*last_use))
         {
             *last_use = now;
             return Ok(caller.clone());
@@ -67,7 +63,7 @@ impl Tokens {
         let (caller, _) =
             claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
 
-        self.in_use.insert(token.to_owned(), (caller.clone(), now));
+        self.in_use.current.insert(token.to_owned(), (caller.clone(), now));
         Ok(caller)
     }
 }

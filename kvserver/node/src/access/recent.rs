@@ -1,0 +1,48 @@
+//! A table of limited size that forgets the entries that have not been used recently.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::time::Duration;
+
+/// The number of entries in each of the two generations.
+const MAX_ENTRIES: usize = 25_000;
+
+/// An entry moves to the current generation when it is used, so no request has to search the table.
+pub(super) struct Recent<K, V> {
+    pub(super) current: HashMap<K, V>,
+    previous: HashMap<K, V>,
+    started: Duration,
+}
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Recent { current: HashMap::new(), previous: HashMap::new(), started: Duration::ZERO }
+    }
+}
+
+impl<K: Hash + Eq, V> Recent<K, V> {
+    /// Marks an entry as used, and makes space to add it to `current` if it does not exist. An
+    /// entry lasts for at least `lifetime`, unless [`MAX_ENTRIES`] others are used before then.
+    pub(super) fn touch<Q>(&mut self, key: &Q, now: Duration, lifetime: Duration)
+    where
+        K: std::borrow::Borrow<Q>,
+        Q: Hash + Eq + ?Sized,
+    {
+        let entry = self.previous.remove_entry(key);
+        if self.current.len() >= MAX_ENTRIES || now.abs_diff(self.started) >= lifetime {
+            (self.previous, self.started) = (std::mem::take(&mut self.current), now);
+        }
+        self.current.extend(entry.or_else(|| self.previous.remove_entry(key)));
+    }
+}
+
+#[test]
+fn only_entries_in_use_outlast_many_others() {
+    let mut table = Recent::default();
+    for key in (0..3 * MAX_ENTRIES).flat_map(|key| [key, 0]) {
+        table.touch(&key, Duration::ZERO, Duration::MAX);
+        *table.current.entry(key).or_insert(0) += 1;
+    }
+    assert!(table.current.len() + table.previous.len() <= 2 * MAX_ENTRIES);
+    assert_eq!(table.current[&0], 3 * MAX_ENTRIES + 1);
+}
