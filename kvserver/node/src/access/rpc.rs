@@ -14,7 +14,7 @@ use kv_cluster::protocol::{
     BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus,
     OperationResult, Page, Pairs, ReadValue, StoreResult,
 };
-use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
+use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
 use kv_store::auth::{Access, AuthError, Caller};
 use kv_store::{Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requirement, Revision};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
@@ -24,6 +24,9 @@ use labrpc::schema::{Event, KvKind, Node};
 use raft::core::{Index, Server};
 use std::pin::pin;
 use tarpc::context::Context;
+
+/// The number of client IDs that a session remembers. Further ones are not reused.
+const MAX_CLIENT_IDS: usize = 4096;
 
 fn read_access(keys: &Keys) -> Requirement<'_> {
     Requirement::Keys(Access::Read, keys)
@@ -39,6 +42,36 @@ impl Session {
         let caller = self.authorize_latest(Requirement::Root).await?;
         let result = audit::unless_cancelled(&self.client, &caller, Some(&action), request).await;
         audit::record(&self.client, &caller, &action, &result);
+        result
+    }
+
+    /// Runs a request that changes the CA. `kv` repeats it until the servers have got far enough,
+    /// and the audit log leaves out these repetitions.
+    async fn rotate(
+        &self,
+        request: RotationRequest,
+        last: Option<(RotationRequest, String)>,
+        rotation: impl Future<Output = Result<RotationStatus, NodeError>>,
+    ) -> Result<RotationStatus, NodeError> {
+        let caller = self.authorize_latest(Requirement::Root).await?;
+        let (target, certificate) = self.node.issuer.rotation_target().await?.unzip();
+        let (action, is_repeated) = if request == RotationRequest::Start {
+            let is_same = last == certificate.clone().map(|certificate| (request, certificate));
+            ("trust a new CA", is_same && target == Some(Step::TrustsBoth))
+        } else {
+            // The new certificates end the connection. A new command asks for the status first.
+            let is_new_command = matches!(last, Some((RotationRequest::Status, _)));
+            ("finish replacing the CA", target > Some(Step::TrustsBoth) && !is_new_command)
+        };
+
+        let audited = Some(action).filter(|_| !is_repeated);
+        let result = audit::unless_cancelled(&self.client, &caller, audited, rotation).await;
+        // A repetition starts over if the new key has been lost.
+        let is_new_authority =
+            |status: &RotationStatus| certificate.as_ref() != Some(&status.certificate);
+        if !is_repeated || result.as_ref().is_ok_and(is_new_authority) {
+            audit::record(&self.client, &caller, action, &result);
+        }
         result
     }
 
@@ -377,16 +410,16 @@ impl NodeRpc for Session {
         context: Context,
         request: RotationRequest,
     ) -> Result<RotationStatus, NodeError> {
-        if request == RotationRequest::Status {
+        let last = self.last_rotation.take();
+        let rotation = Box::pin(self.node().rotation(context, request));
+        let status = if request == RotationRequest::Status {
             self.authorize(Requirement::Root).await?;
-            return Box::pin(self.node().rotation(context, request)).await;
-        }
-        let action = if request == RotationRequest::Start {
-            "trust a new CA"
+            rotation.await?
         } else {
-            "finish replacing the CA"
+            Box::pin(self.rotate(request, last, rotation)).await?
         };
-        self.as_root(action.to_owned(), Box::pin(self.node().rotation(context, request))).await
+        self.last_rotation.set(Some((request, status.certificate.clone())));
+        Ok(status)
     }
 
     async fn auth(self, _: Context, request: AuthRequest) -> Result<AuthResponse, NodeError> {
@@ -412,7 +445,10 @@ impl NodeRpc for Session {
     async fn lease(self, context: Context) -> ClientIdLease {
         let lease = self.node().lease(context).await;
         if self.is_auth_enabled() && self.authorize(Requirement::Login).await.is_ok() {
-            self.client_ids.borrow_mut().insert(lease.client_id);
+            let mut client_ids = self.client_ids.borrow_mut();
+            if client_ids.len() < MAX_CLIENT_IDS {
+                client_ids.insert(lease.client_id);
+            }
         }
         lease
     }

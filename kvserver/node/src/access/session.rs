@@ -10,6 +10,7 @@ use kv_cluster::auth::{Channel, Client, Credentials};
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::NodeError;
 use kv_cluster::tls::PeerCertificate;
+use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::{Auth, AuthError, Caller};
 use kv_store::{Requirement, Store};
 use kvclient::protocol::Op;
@@ -36,6 +37,8 @@ pub(crate) struct State {
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
     /// The operation ID that was reserved in the handshake, until it is used.
     pub(super) reserved_op: Cell<Option<Op>>,
+    /// The last successful request about the CA, and the new CA's certificate in its response.
+    pub(super) last_rotation: Cell<Option<(RotationRequest, String)>>,
 }
 
 impl Deref for Session {
@@ -64,6 +67,7 @@ impl Sessions {
             was_member: Cell::new(false),
             client_ids: RefCell::default(),
             reserved_op: Cell::new(None),
+            last_rotation: Cell::new(None),
         }))
     }
 }

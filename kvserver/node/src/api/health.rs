@@ -10,7 +10,7 @@ use bytesize::ByteSize;
 use kv_cluster::protocol::{Check, Disk, Member, NodeStatus};
 use kvclient::remote::Handlers;
 use raft::core::{Role, Server};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
@@ -132,6 +132,39 @@ impl Health {
                 *failures += 1;
                 if *failures == FAILURES_BEFORE_LOG {
                     tracing::warn!("{problem}");
+                }
+            }
+        }
+    }
+
+    /// Logs when a follower stops responding to this leader, and when it responds again.
+    pub(crate) async fn log_followers(self: Rc<Self>) {
+        let raft = &self.peers.raft;
+        let heartbeats = 4 * self.issuer.settings.heartbeat.as_millis() as u64;
+        let max_silence_ms = MAX_SILENCE_MS.max(heartbeats);
+        let mut silent = BTreeSet::new();
+        let mut leads_since = None;
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+
+            let leader = raft.state().leader_id;
+            let mut followers = raft.members().all();
+            followers.remove(&self.peers.me);
+            // Only the leader hears from every server.
+            if leader != Some(self.peers.me) {
+                leads_since = None;
+                silent.retain(|_| leader.is_none());
+                continue;
+            }
+            let leading_ms = leads_since.get_or_insert_with(Instant::now).elapsed().as_millis();
+            silent.retain(|follower| followers.contains(follower));
+            for follower in followers {
+                if self.router.last_contact_ms(follower).is_some_and(|ms| ms <= max_silence_ms) {
+                    if silent.remove(&follower) {
+                        tracing::info!("follower {follower} is responding again");
+                    }
+                } else if leading_ms >= max_silence_ms.into() && silent.insert(follower) {
+                    tracing::warn!("follower {follower} has stopped responding. Check its log");
                 }
             }
         }

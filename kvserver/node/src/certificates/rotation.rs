@@ -71,6 +71,11 @@ impl Issuer {
         Ok(self.rotation_state())
     }
 
+    /// Returns the step that the servers should reach, and the new CA's certificate.
+    pub(crate) async fn rotation_target(&self) -> Result<Option<(Step, String)>, NodeError> {
+        Ok(self.latest_rotation().await?.map(|state| (state.target, state.certificate)))
+    }
+
     /// Whether the cluster or this server is in the middle of a rotation.
     pub(crate) fn is_rotating(&self) -> bool {
         self.rotation_state().is_some_and(|state| state.step(self.settings.me) < Step::Finished)

@@ -287,6 +287,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     host.spawn(Box::pin(members.clone().watch_space()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));
+    host.spawn(Box::pin(health.clone().log_followers()));
     host.spawn(Box::pin(peers.clone().gossip()));
     host.spawn(Box::pin(clean_up_request_state(router.clone(), admission.clone())));
 }

@@ -82,19 +82,29 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
         .expect("s1 is running")
         .expect("s1 has the CA's key");
     servers.stop(3).await;
-    wait_for_steps(RotationRequest::Start, [Step::TrustsBoth, Step::TrustsBoth, Step::NotStarted])
-        .await;
+    let log = super::users::capture_log(servers);
+    let count = |text: &str| log.borrow().matches(text).count();
+    let command = connect(1);
+    let started = [Step::TrustsBoth, Step::TrustsBoth, Step::NotStarted];
+    while !rotate(&command, RotationRequest::Start).await.is_ok_and(|steps| steps == started) {}
+    rotate(&command, RotationRequest::Start).await.expect("the request can be repeated");
+    sleep(Duration::from_secs(6)).await;
+    assert_eq!(count(r#"new CA" result="ok"#), 1);
+    assert_eq!([count("s3 has stopped responding"), count("s3 is responding again")], [1, 0]);
     assert_fails_with(finish().await, "the new CA has not reached s3");
     let token = servers.node(1).join_token(context(), 60).await.expect("s1 is running");
     assert_fails_with(token, "the CA is being replaced");
     servers.restart(3, |settings| certificates.configure(settings)).await;
     wait_for_steps(RotationRequest::Status, [Step::TrustsBoth; 3]).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!([count("s3 has stopped responding"), count("s3 is responding again")], [1, 1]);
 
     servers.stop(3).await;
     wait_for_steps(RotationRequest::Finish, [Step::Finished, Step::Finished, Step::TrustsBoth])
         .await;
     servers.restart(3, |settings| certificates.configure(settings)).await;
     wait_for_steps(RotationRequest::Status, [Step::Finished; 3]).await;
+    assert_eq!(count(r#"replacing the CA" result="ok"#), 1);
     let read = connect(3).read(context(), "k".to_owned(), Consistency::Strong).await;
     assert_eq!(read.expect("s3 is running").expect("s3 has a leader").value, "x");
     let read_authority =

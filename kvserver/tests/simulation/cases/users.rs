@@ -82,7 +82,8 @@ async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     servers.json(3, "kv/put", &json!({"key": "Yg=="})).await.expect("anybody may write");
 }
 
-async fn native_calls_check_permissions_and_are_audited_without_secrets(servers: &Servers) {
+/// Collects what the servers log from now on.
+pub(super) fn capture_log(servers: &Servers) -> Rc<RefCell<String>> {
     let log = Rc::new(RefCell::new(String::new()));
     let lines = log.clone();
     servers.world.sim.watch(move |record| {
@@ -91,6 +92,11 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         }
         false
     });
+    log
+}
+
+async fn native_calls_check_permissions_and_are_audited_without_secrets(servers: &Servers) {
+    let log = capture_log(servers);
     servers.start_all(|settings| settings.audit = true).await;
     let token = add_users(servers).await;
     let connect = |password: &str| {
