@@ -193,6 +193,7 @@ fn permission_json(permission: &Permission) -> Value {
 /// Returns a message if the JSON is invalid, or does not select keys in exactly one way.
 pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), String> {
     const EXPECTED: &str = r#"expected {"access":"read","prefix":"a/"}; the access is read, write or readwrite, and the keys are a `key`, a `prefix`, or `from` with an optional `end`"#;
+    crate::json::check_size(json)?;
     let mut fields: BTreeMap<String, String> =
         serde_json::from_slice(json).map_err(|_| EXPECTED)?;
     let access =

@@ -54,6 +54,11 @@ impl<W: Write> Writer<W> {
     }
 }
 
+/// Returns whether a file that starts with these bytes claims to be a backup.
+pub fn has_header(start: &[u8]) -> bool {
+    start.starts_with(HEADER)
+}
+
 /// Verifies a backup and returns a reader for its data.
 ///
 /// # Errors

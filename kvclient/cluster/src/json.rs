@@ -11,12 +11,41 @@ use kv_store::{
 };
 use serde::{Deserialize, Serialize};
 
+/// The maximum number of fields and list items in a request. Each takes far more memory once it is
+/// parsed than it does in the request.
+pub const MAX_FIELDS: usize = 1 << 16;
+
+/// Checks the first JSON value in `json` against [`MAX_FIELDS`], without parsing it.
+///
+/// # Errors
+/// Returns an error message if it has more fields.
+pub fn check_size(json: &[u8]) -> Result<(), String> {
+    let (mut depth, mut fields, mut is_quoted) = (0, 0, false);
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match (is_quoted, byte) {
+            (_, b'"') => is_quoted = !is_quoted,
+            (true, b'\\') => _ = bytes.next(),
+            (false, b'{' | b'[') => (depth, fields) = (depth + 1, fields + 1),
+            (false, b'}' | b']') if depth <= 1 => break,
+            (false, b'}' | b']') => depth -= 1,
+            (false, b',') => fields += 1,
+            _ => {}
+        }
+    }
+    if fields > MAX_FIELDS {
+        return Err(format!("the request has more than {MAX_FIELDS} fields. Split it"));
+    }
+    Ok(())
+}
+
 /// Parses a transaction:
 /// `{"if":[{"key":"a","value":"1"}],"then":[{"put":{"key":"a","value":"2"}}],"else":[{"get":{"key":"a"}}]}`.
 ///
 /// # Errors
 /// Returns an error message if the transaction is invalid.
 pub fn parse_transaction(json: &str) -> Result<Txn, String> {
+    check_size(json.as_bytes())?;
     let transaction: Transaction = serde_json::from_str(json).map_err(|error| {
         format!(
             r#"invalid transaction: {error}. Expected something like {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
@@ -48,6 +77,8 @@ pub fn parse_lease_id(text: &str) -> Result<LeaseId, String> {
 enum TransactionError {
     #[error("a condition needs exactly one of value, exists, version, created, revision or lease")]
     Operands,
+    #[error("`exists` cannot be greater or less. Remove `is`, or compare `version`")]
+    ExistsOrder,
     #[error("expected either `key` or `prefix`")]
     KeyOrPrefix,
     #[error("{0}")]
@@ -131,7 +162,11 @@ impl Condition {
         };
         match (operands.pop(), operands.is_empty(), self.exists) {
             (Some(to), true, None) => Ok(Compare { keys, is: relation, to }),
+            (None, _, Some(_)) if matches!(relation, Relation::Greater | Relation::Less) => {
+                Err(TransactionError::ExistsOrder)
+            }
             (None, _, Some(exists)) => {
+                let exists = exists == (relation == Relation::Equal);
                 let relation = if exists { Relation::Greater } else { Relation::Equal };
                 Ok(Compare { keys, is: relation, to: Operand::Version(0) })
             }
@@ -382,14 +417,15 @@ mod tests {
     #[test]
     fn transactions_are_parsed() {
         let txn = parse_transaction(
-            r#"{"if":[{"key":"a","exists":false},{"prefix":"b/","is":"less","version":3}],
+            r#"{"if":[{"key":"a","exists":false},{"prefix":"b/","is":"less","version":3},
+                      {"key":"a","is":"notEqual","exists":true}],
                 "then":[{"put":{"key":"a","valueBase64":"/w==","lease":"1f"}},{"delete":{"prefix":""}}],
                 "else":[{"get":{"key":"a","revision":4}}]}"#,
         );
         let txn = txn.expect("a valid transaction");
         let key_is_absent =
             Compare { keys: Keys::One("a".into()), is: Relation::Equal, to: Operand::Version(0) };
-        assert_eq!(txn.compare[0], key_is_absent);
+        assert_eq!([&txn.compare[0], &txn.compare[2]], [&key_is_absent; 2]);
         assert_eq!(txn.compare[1].keys, Keys::Range("b/".into(), "b0".into()));
         let put = Put {
             key: "a".into(),
@@ -412,6 +448,9 @@ mod tests {
             (r#"{"if":[{"key":"a","value":"1","version":2}]}"#, "a condition needs exactly one of"),
             (r#"{"then":[{"put":{"key":"a","valeu":"1"}}]}"#, "unknown field `valeu`"),
             (r#"{"then":[{"get":{"key":"a","prefix":"b"}}]}"#, "expected either `key` or `prefix`"),
+            (r#"{"if":[{"key":"a","is":"less","exists":true}]}"#, "cannot be greater or less"),
+            (&format!(r#"{{"if":[{}"#, "{},".repeat(MAX_FIELDS)), "more than 65536 fields"),
+            (&format!(r#"{{"if":[{{"key":"\"{}"}}]}}"#, ",".repeat(MAX_FIELDS)), "exactly one"),
             ("nonsense", "invalid transaction:"),
         ] {
             let error = parse_transaction(json).expect_err("accepted an invalid transaction");

@@ -15,7 +15,7 @@ use kv_store::{
 };
 use raftlab_types::KvCall;
 use serde::Serialize;
-use std::fs;
+use std::fs::File;
 use std::io::{self, IsTerminal, Read as _};
 use std::path::{Path, PathBuf};
 
@@ -149,7 +149,7 @@ pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> anyhow::Result<()> {
         bytes <= MAX_REQUEST_BYTES,
         "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the \
          value",
-        quoted(key)
+        quoted(&key[..key.len().min(200)])
     );
     Ok(())
 }
@@ -260,13 +260,25 @@ pub(crate) async fn list(
 
 /// Reads the value from the argument, a file or standard input.
 fn read_value(value: Value) -> Result<Bytes, Failure> {
-    let (read, from) = match (value.value, value.file) {
-        (Some(value), _) if *value != *b"-" => return Ok(value),
-        (_, Some(file)) if file != Path::new("-") => (fs::read(&file), file.display().to_string()),
-        _ => {
-            let mut bytes = Vec::new();
-            (io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes), "standard input".to_owned())
-        }
+    match (value.value, value.file) {
+        (Some(value), _) if *value != *b"-" => Ok(value),
+        (_, file) => read_input(&file.unwrap_or("-".into()), MAX_REQUEST_BYTES).map(Bytes::from),
+    }
+}
+
+/// Reads a file, or standard input for `-`. Fails as soon as it has read more than `limit` bytes.
+pub(crate) fn read_input(file: &Path, limit: usize) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let mut read = |input: &mut dyn io::Read| input.take(limit as u64 + 1).read_to_end(&mut bytes);
+    let (result, from) = if file == Path::new("-") {
+        (read(&mut io::stdin()), "standard input".to_owned())
+    } else {
+        (File::open(file).and_then(|mut file| read(&mut file)), file.display().to_string())
     };
-    read.map(Bytes::from).map_err(|error| Failure::Usage(format!("cannot read {from}: {error}")))
+    let cause = match result {
+        Ok(length) if length <= limit => return Ok(bytes),
+        Ok(_) => format!("it is too large; the limit is {limit} bytes. Split the value"),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::Usage(format!("cannot read {from}: {cause}")))
 }

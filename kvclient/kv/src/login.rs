@@ -102,8 +102,8 @@ pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
             return Err(Failure::Usage("the passwords differ; nothing was changed".to_owned()));
         }
     } else {
-        io::stdin()
-            .read_line(&mut password)
+        // The server refuses far shorter passwords.
+        io::BufRead::read_line(&mut io::Read::take(io::stdin().lock(), 4096), &mut password)
             .map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))?;
     }
     match password.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {

@@ -6,13 +6,12 @@ use crate::requester::Requester;
 use crate::show::{escape_line, json as print_json, print};
 use clap::Args;
 use kv_cluster::json;
-use kv_cluster::protocol::{Consistency, Events};
+use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
 use kv_store::{
     Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read,
     Revision,
 };
 use labrpc::context;
-use std::io::Read as _;
 use std::time::Duration;
 
 /// A selection of keys.
@@ -38,11 +37,10 @@ impl KeySelection {
 
 pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failure> {
     let text = if text == "-" {
-        let mut input = String::new();
-        std::io::stdin()
-            .read_to_string(&mut input)
-            .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?;
-        input
+        // JSON can escape each byte as six characters.
+        let input = crate::keys::read_input("-".as_ref(), 6 * MAX_REQUEST_BYTES)?;
+        labrpc::schema::text::decode(&input)
+            .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?
     } else {
         text
     };

@@ -55,6 +55,8 @@ struct App {
     limits: Limits,
     /// The available import slots.
     imports: std::sync::Arc<tokio::sync::Semaphore>,
+    /// The bytes that are available for large request bodies.
+    large_bodies: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
 /// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check)

@@ -34,6 +34,7 @@ impl Query {
     /// Parses the parameters, rejecting any that are not in `allowed`.
     pub(crate) fn parse(uri: &Uri, allowed: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
+        let mut names = Vec::new();
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let bytes = decode(&value.replace('+', " "));
@@ -49,6 +50,14 @@ impl Query {
                     name.escape_debug()
                 )));
             }
+            let conflicts = |other: &&&str| {
+                **other == name || matches!((**other, name), ("key", "prefix") | ("prefix", "key"))
+            };
+            if let Some(other) = names.iter().find(conflicts) {
+                let message = format!("`{name}` conflicts with the earlier `{other}`. Remove one");
+                return Err(ApiError::bad_request(message));
+            }
+            names.push(name);
             match name {
                 "consistency" => query.consistency = value.parse().map_err(ApiError::invalid)?,
                 "raw" => query.raw = parse_flag(name, &value)?,

@@ -192,7 +192,8 @@ impl HttpServer {
         let backend: Arc<Backend> = Arc::new(backend.into());
         let node = backend.node.clone();
         let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
-        let app = App { node, backend, limits: self.limits.clone(), imports };
+        let large_bodies = Arc::new(Semaphore::new(crate::body::LARGE_BODIES_BYTES));
+        let app = App { node, backend, limits: self.limits.clone(), imports, large_bodies };
         let routes = |checks| {
             if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
         };

@@ -68,6 +68,7 @@ fn condition(
 ) -> Result<Option<Option<Bytes>>, ApiError> {
     match (text, base64) {
         (Some(None), None) => Ok(Some(None)),
+        (Some(None), Some(_)) => Err(ApiError::bad_request("expected either `if` or `ifBase64`")),
         (text, base64) => Ok(text_or_base64("if", text.flatten(), base64)?.map(Some)),
     }
 }

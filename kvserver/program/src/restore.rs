@@ -19,20 +19,24 @@ const ARCHIVE_FORMATS: [(&[u8], &str); 5] = [
 
 /// Verifies a backup, and returns its data.
 fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
-    // A stream is kept in memory, because it may have been decrypted and must not reach a temporary
-    // file.
-    let mut bytes = Vec::new();
-    if file == Path::new("-") {
+    let mut stream: Box<dyn Read> = if file == Path::new("-") {
         if io::stdin().is_terminal() {
             return Err(io::Error::other(
                 "standard input is a terminal. Pipe a backup into this command",
             ));
         }
-        io::stdin().read_to_end(&mut bytes)?;
+        Box::new(io::stdin())
     } else if file.is_file() {
         return verify(File::open(file)?, bump_revision);
     } else {
-        File::open(file)?.read_to_end(&mut bytes)?;
+        Box::new(File::open(file)?)
+    };
+    // A backup is kept in memory, because it may have been decrypted and must not reach a temporary
+    // file. Anything else is refused by its first bytes.
+    let mut bytes = Vec::new();
+    (&mut stream).take(32).read_to_end(&mut bytes)?;
+    if backup::has_header(&bytes) || is_etcd_snapshot(&bytes) {
+        stream.read_to_end(&mut bytes)?;
     }
     verify(Cursor::new(bytes), bump_revision)
 }

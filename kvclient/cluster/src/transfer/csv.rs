@@ -8,6 +8,7 @@
 //! - A file that is not declared as CSV must look like CSV (see [`FormatEvidence`]), because many
 //!   other formats also have one comma per line.
 
+use crate::transfer::limit::{MAX_ENTRY_BYTES, TooLarge};
 use crate::transfer::quotes::QuoteChecker;
 use crate::transfer::{ETCD_EXPORT_HINT, Entry, ReadError};
 use csv::ByteRecord;
@@ -77,21 +78,24 @@ pub(crate) fn read<E>(
     mut input: impl BufRead,
     delimiter: Option<u8>,
     evidence: FormatEvidence,
-    mut on_entry: impl FnMut(Entry) -> Result<(), E>,
+    mut on_entry: impl FnMut(Entry) -> Result<(), ReadError<E>>,
 ) -> Result<(), ReadError<E>> {
     let invalid = |line: u64, reason: &str| ReadError::Invalid(format!("line {line}: {reason}"));
-    let mut first = Vec::new();
-    input.read_until(b'\n', &mut first).map_err(|error| ReadError::Invalid(error.to_string()))?;
+    let mut read_line = |number| {
+        let mut line = Vec::new();
+        match (&mut input).take(MAX_ENTRY_BYTES as u64).read_until(b'\n', &mut line) {
+            Ok(MAX_ENTRY_BYTES) => Err(invalid(number, &TooLarge.to_string())),
+            result => result.map(|_| line).map_err(|error| ReadError::Invalid(error.to_string())),
+        }
+    };
+    let mut first = read_line(1)?;
     // Spreadsheets declare the delimiter on a separate line.
     let (delimiter_line, before) = match first.trim_ascii_end() {
         [b's', b'e', b'p', b'=', delimiter] => (Some(*delimiter), 1),
         _ => (None, 0),
     };
     if delimiter_line.is_some() {
-        first.clear();
-        input
-            .read_until(b'\n', &mut first)
-            .map_err(|error| ReadError::Invalid(error.to_string()))?;
+        first = read_line(2)?;
     }
     let delimiter = match delimiter.or(delimiter_line) {
         Some(delimiter) => delimiter,
@@ -133,7 +137,7 @@ pub(crate) fn read<E>(
             return Err(invalid(line, MAYBE_NOT_CSV_MESSAGE));
         }
         let entry = Entry::read(key, value).map_err(|error| invalid(line, &error.to_string()))?;
-        on_entry(entry).map_err(ReadError::Stopped)?;
+        on_entry(entry)?;
     }
     Ok(())
 }

@@ -12,11 +12,13 @@
 //! in memory.
 
 use crate::transfer::keys_only::KeysOnlyGuard;
+use crate::transfer::limit::LimitedJson;
 use crate::transfer::{AnyEntry, Entry, EntryError, NotText, ReadError};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Unexpected, Visitor};
 use serde_json::Value;
+use std::cell::Cell;
 use std::fmt;
 use std::io::Read;
 
@@ -37,6 +39,8 @@ enum ImportError {
     NotText(#[from] NotText),
     #[error("expected {EXPECTED_SHAPES}")]
     Shape,
+    #[error("the entry has more than one key or value. Remove the other")]
+    Duplicates,
     #[error("unexpected field {0:?}; expected {EXPECTED_SHAPES}")]
     UnexpectedField(String),
     #[error("{0} is not valid base64, as expected in an export from Consul or etcd")]
@@ -71,12 +75,12 @@ pub(crate) fn read<E>(
             ImportError::Stopped
         })
     };
-    let read = read_all(
-        input,
-        &mut EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible },
-    );
+    let size = &Cell::new(0);
+    let mut entries =
+        EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible, size };
+    let read = read_all(LimitedJson::new(input, size), &mut entries);
     match (stopped, read) {
-        (Some(error), _) => Err(ReadError::Stopped(error)),
+        (Some(error), _) => Err(error),
         (None, Err(error)) => Err(ReadError::Invalid(error.to_string())),
         (None, Ok(())) => keys.end().map_err(|error| ReadError::Invalid(error.to_string())),
     }
@@ -104,6 +108,8 @@ struct EntryReceiver<'a> {
     /// Receives an entry, and whether its value was present.
     on_entry: &'a mut dyn FnMut(AnyEntry, bool) -> Result<(), ImportError>,
     flat: FlatObjectState,
+    /// The size of what has been read since the last entry.
+    size: &'a Cell<usize>,
 }
 
 /// Whether the file is a flat object that maps keys to values.
@@ -124,6 +130,7 @@ impl EntryReceiver<'_> {
         if entry.has_no_key() {
             return Err(EntryError::NoKey.into());
         }
+        self.size.set(0);
         (self.on_entry)(entry, has_value)
     }
 
@@ -132,8 +139,9 @@ impl EntryReceiver<'_> {
         if key.is_empty() {
             return Err(EntryError::NoKey.into());
         }
-        let length = key.len() + value.len();
+        self.size.set(0);
         let entry = AnyEntry::Text(Entry { key, value });
+        let length = entry.size();
         let FlatObjectState::Likely { buffered, bytes } = &mut self.flat else {
             self.flat = FlatObjectState::Likely { buffered: vec![entry], bytes: length };
             return Ok(());
@@ -169,6 +177,8 @@ impl<'de> DeserializeSeed<'de> for ItemSeed<'_, '_> {
 struct Fields {
     key: Option<String>,
     value: Option<Option<String>>,
+    /// Whether the object has several keys or several values.
+    has_duplicates: bool,
     /// Whether the object is an export with `keys`.
     is_export: bool,
     producer: Producer,
@@ -201,6 +211,11 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
             self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible);
         let mut fields = Fields { text_fields: may_be_keys.then(Vec::new), ..Fields::default() };
         while let Some(name) = map.next_key::<String>()? {
+            fields.has_duplicates |= match name.as_str() {
+                "key" | "keyBase64" | "Key" => fields.key.is_some(),
+                "value" | "valueBase64" | "Value" => fields.value.is_some(),
+                _ => false,
+            };
             let text = match name.as_str() {
                 "keys" => {
                     let text = map.next_value_seed(KeysSeed { entries: self.entries })?;
@@ -278,6 +293,7 @@ impl Fields {
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), ImportError> {
         let Fields { key, value, is_export, producer: from, foreign_field, is_encoded, .. } = self;
         match (key, value, is_export, from) {
+            _ if self.has_duplicates => Err(ImportError::Duplicates),
             (_, _, _, Producer::Other) if foreign_field.is_some() => {
                 Err(ImportError::UnexpectedField(foreign_field.unwrap_or_default()))
             }

@@ -1,11 +1,15 @@
 //! Rejects files that list keys without values, for example from `etcdctl get --keys-only`.
 //! Importing them would clear every key.
 
-use crate::transfer::AnyEntry;
+use crate::transfer::{AnyEntry, ReadError};
+
+/// Enough for about 200,000 keys.
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
 /// Buffers valueless entries until an entry with a value is seen.
 pub(crate) struct KeysOnlyGuard {
     buffered: Vec<AnyEntry>,
+    bytes: usize,
     /// Whether an entry with a value has been seen, or empty values have no effect anyway.
     has_values: bool,
 }
@@ -13,7 +17,7 @@ pub(crate) struct KeysOnlyGuard {
 impl KeysOnlyGuard {
     /// `allows_empty` indicates whether an entry without a value would clear its key.
     pub(crate) fn new(allows_empty: bool) -> KeysOnlyGuard {
-        KeysOnlyGuard { buffered: Vec::new(), has_values: !allows_empty }
+        KeysOnlyGuard { buffered: Vec::new(), bytes: 0, has_values: !allows_empty }
     }
 
     /// Emits an entry, preceded by any buffered ones.
@@ -22,14 +26,18 @@ impl KeysOnlyGuard {
         entry: AnyEntry,
         has_value: bool,
         on_entry: &mut impl FnMut(AnyEntry) -> Result<(), E>,
-    ) -> Result<(), E> {
+    ) -> Result<(), ReadError<E>> {
         self.has_values |= has_value;
         if !self.has_values {
+            self.bytes += entry.size();
+            if self.bytes > MAX_BUFFERED_BYTES {
+                return Err(ReadError::Invalid(format!("{KeysOnly}, or start with a value")));
+            }
             self.buffered.push(entry);
             return Ok(());
         }
-        std::mem::take(&mut self.buffered).into_iter().try_for_each(&mut *on_entry)?;
-        on_entry(entry)
+        let mut entries = std::mem::take(&mut self.buffered).into_iter().chain([entry]);
+        entries.try_for_each(on_entry).map_err(ReadError::Stopped)
     }
 
     /// Returns an error if no entry had a value.

@@ -2,7 +2,8 @@
 //! and exports from Consul and etcd.
 //!
 //! Invariants
-//! - Entries are streamed, so a file can be larger than memory.
+//! - Entries are streamed, so a file can be larger than memory. An entry that is far too large is
+//!   refused before the rest of it is read.
 //! - [`read`] returns exactly the entries that [`Export`] wrote.
 //! - Data that a store cannot hold causes an error with the line number. Nothing is silently
 //!   dropped.
@@ -18,6 +19,7 @@ mod csv;
 mod export;
 mod json;
 mod keys_only;
+mod limit;
 mod quotes;
 mod skipped_keys;
 
@@ -85,6 +87,15 @@ impl AnyEntry {
             AnyEntry::Text(entry) => entry.key.is_empty(),
             AnyEntry::Other(key, _) => key.is_empty(),
         }
+    }
+
+    /// Returns the bytes of memory that the entry takes.
+    fn size(&self) -> usize {
+        size_of::<AnyEntry>()
+            + match self {
+                AnyEntry::Text(Entry { key, value }) => key.len() + value.len(),
+                AnyEntry::Other(key, value) => key.len() + value.len(),
+            }
     }
 
     /// Converts the entry to text.

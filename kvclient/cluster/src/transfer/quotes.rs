@@ -3,11 +3,8 @@
 //!
 //! A quoted cell starts and ends with a quote. In any other cell, quotes are ordinary characters.
 
+use crate::transfer::limit::{MAX_ENTRY_BYTES, TooLarge};
 use std::io::{self, BufRead, Read};
-
-/// Maximum length of a quoted cell. No store accepts a longer value, so a longer cell must be
-/// missing its closing quote.
-const MAX_QUOTED_BYTES: usize = 64 << 20;
 
 /// The parser state before the next character.
 #[derive(Clone, Copy)]
@@ -33,8 +30,8 @@ pub(crate) struct QuoteChecker<R> {
     line: u64,
     /// The line on which the last quoted cell started.
     start_line: u64,
-    /// The length of that cell so far.
-    length: usize,
+    /// The line on which the current row started, and the row's length so far.
+    row: (u64, usize),
     error: Option<QuoteError>,
     /// The error to report for an unquoted cell with a leading space, if leading spaces are not
     /// allowed.
@@ -45,6 +42,8 @@ pub(crate) struct QuoteChecker<R> {
 enum QuoteError {
     #[error("line {0}: the closing quote is missing")]
     Unterminated(u64),
+    #[error("line {0}: {TooLarge}")]
+    TooLarge(u64),
     #[error(
         "line {line}: unexpected text after the closing quote{}. Quote the whole cell, and double \
          each quote in it",
@@ -66,7 +65,7 @@ impl<R: BufRead> QuoteChecker<R> {
             state: QuoteState::Start,
             line,
             start_line: line,
-            length: 0,
+            row: (line, 0),
             error: None,
             leading_space_error: None,
         }
@@ -82,13 +81,7 @@ impl<R: BufRead> QuoteChecker<R> {
         let ends_cell = byte == self.delimiter || matches!(byte, b'\n' | b'\r');
         self.state = match (self.state, byte) {
             (QuoteState::Quoted, b'"') => QuoteState::End,
-            (QuoteState::Quoted, _) if self.length > MAX_QUOTED_BYTES => {
-                return Err(QuoteError::Unterminated(self.start_line));
-            }
-            (QuoteState::Quoted, _) => {
-                self.length += 1;
-                QuoteState::Quoted
-            }
+            (QuoteState::Quoted, _) => QuoteState::Quoted,
             (QuoteState::End, b'"') => QuoteState::Quoted,
             (_, _) if ends_cell => QuoteState::Start,
             (QuoteState::End, _) => {
@@ -101,7 +94,7 @@ impl<R: BufRead> QuoteChecker<R> {
                 return Err(QuoteError::SpaceBeforeQuote(self.line));
             }
             (QuoteState::Start, b'"') => {
-                (self.start_line, self.length) = (self.line, 0);
+                self.start_line = self.line;
                 QuoteState::Quoted
             }
             (QuoteState::Start | QuoteState::Space, b' ') => QuoteState::Space,
@@ -112,7 +105,11 @@ impl<R: BufRead> QuoteChecker<R> {
             _ => QuoteState::Plain,
         };
         self.line += u64::from(byte == b'\n');
-        Ok(())
+        self.row.1 += 1;
+        if matches!((self.state, byte), (QuoteState::Start, b'\n' | b'\r')) {
+            self.row = (self.line, 0);
+        }
+        if self.row.1 > MAX_ENTRY_BYTES { Err(QuoteError::TooLarge(self.row.0)) } else { Ok(()) }
     }
 }
 

@@ -5,8 +5,12 @@ use crate::etcd::status::{Code, Status};
 use bytes::{Buf, Bytes, BytesMut};
 use flate2::read::MultiGzDecoder;
 use h2::RecvStream;
-use http::{HeaderMap, HeaderName};
+use http::HeaderName;
+use http::request::Parts;
+use kv_cluster::json::MAX_FIELDS;
+use kv_store::CommandError;
 use prost::Message;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use serde::de::DeserializeOwned;
 use std::io::Read;
 
@@ -22,12 +26,13 @@ pub(super) struct Body {
     buffer: BytesMut,
     /// Whether messages may be compressed.
     is_gzip: bool,
+    is_txn: bool,
 }
 
 impl Body {
     /// Returns an error if the headers name an unsupported compression.
-    pub(super) fn new(headers: &HeaderMap, stream: RecvStream) -> Result<Body, Status> {
-        let is_gzip = match headers.get(ENCODING) {
+    pub(super) fn new(head: &Parts, stream: RecvStream) -> Result<Body, Status> {
+        let is_gzip = match head.headers.get(ENCODING) {
             Some(name) if name == "gzip" => true,
             Some(name) if name != "identity" => {
                 let message =
@@ -36,7 +41,8 @@ impl Body {
             }
             _ => false,
         };
-        Ok(Body { stream, buffer: BytesMut::new(), is_gzip })
+        let is_txn = head.uri.path().ends_with("/Txn");
+        Ok(Body { stream, buffer: BytesMut::new(), is_gzip, is_txn })
     }
 
     /// Returns the next message if it has been fully received.
@@ -68,6 +74,25 @@ impl Body {
     }
 }
 
+/// Counts the fields of a transaction (at an even depth) or of an operation, with those of nested
+/// transactions. A field of two bytes takes hundreds once it is decoded.
+fn count_fields(mut message: &[u8], depth: u32) -> usize {
+    let mut count = 0;
+    while let Ok((tag, wire_type)) = decode_key(&mut message)
+        && let mut field = message
+        && skip_field(wire_type, tag, &mut message, DecodeContext::default()).is_ok()
+    {
+        // The decoder rejects anything deeper.
+        let is_nested = matches!((depth % 2, tag), (0, 2 | 3) | (1, 4)) && depth < 100;
+        if is_nested && wire_type == WireType::LengthDelimited && decode_varint(&mut field).is_ok()
+        {
+            count += count_fields(&field[..field.len() - message.len()], depth + 1);
+        }
+        count += 1;
+    }
+    count
+}
+
 fn malformed_error(cause: impl std::fmt::Display) -> Status {
     Status::new(Code::Internal, format!("grpc: {cause}"))
 }
@@ -95,6 +120,10 @@ impl RequestStream for Body {
     async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
         loop {
             if let Some(message) = self.take_message()? {
+                let may_exceed = self.is_txn && message.len() > MAX_FIELDS;
+                if may_exceed && count_fields(&message, 0) > MAX_FIELDS {
+                    return Err(CommandError::TooManyOperations.into());
+                }
                 let decoded = M::decode(message);
                 return decoded.map(Some).map_err(|error| {
                     malformed_error(format!("error unmarshalling request: {error}"))

@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kv_cluster::json::check_size;
 use kv_http::metrics::Format;
 use kv_store::Requirement;
 use prost::Message;
@@ -205,6 +206,7 @@ struct Messages(Bytes);
 
 impl RequestStream for Messages {
     async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
+        check_size(&self.0).map_err(Status::invalid)?;
         let mut values = serde_json::Deserializer::from_slice(&self.0).into_iter::<Value>();
         let Some(value) = values.next() else { return Ok(None) };
         let end = values.byte_offset();

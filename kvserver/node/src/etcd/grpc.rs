@@ -39,6 +39,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
 /// h2 charges up to 256 bytes for each unread frame, and closes a connection that exceeds its
 /// budget. This one lets a caller fill the window with the smallest messages, one per frame.
 const FRAME_BUDGET: usize = CONNECTION_WINDOW_BYTES as usize / PREFIX_BYTES * 256;
+/// The maximum size of a request's headers. h2's default is 16 MiB.
+const MAX_HEADER_BYTES: u32 = 256 << 10;
 /// The maximum number of streams. Each watch stream and each lease keep-alive uses one.
 const MAX_STREAMS: u32 = 100_000;
 /// The maximum number of calls that can be cancelled before this server has read them. Clients
@@ -64,6 +66,7 @@ pub(crate) async fn serve(
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .data_frame_budget(FRAME_BUDGET)
+        .max_header_list_size(MAX_HEADER_BYTES)
         .max_concurrent_streams(MAX_STREAMS)
         .max_pending_accept_reset_streams(MAX_CANCELLED_STREAMS)
         .handshake(stream)
@@ -119,7 +122,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
             timeout: methods::parse_timeout(&head.headers)?,
         };
-        methods::handle_call(&ctx, &call, Body::new(&head.headers, body)?, &mut responses).await
+        methods::handle_call(&ctx, &call, Body::new(&head, body)?, &mut responses).await
     };
     let result = result.await;
     // Sending fails if the caller has disconnected.

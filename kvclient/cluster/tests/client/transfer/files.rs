@@ -297,3 +297,29 @@ fn special_characters_are_preserved_in_cells() {
         Ok(expected.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec())
     );
 }
+
+#[test]
+fn huge_entries_are_refused_before_they_are_read() {
+    for (start, repeated, error) in [
+        (r#"{"key":"a","value":""#, r#"\"a"#, "too large"),
+        (r#"{"keys":{""#, "k", "too large"),
+        (r#"{"header":["#, "{},", "too large"),
+        ("{", r#""index":"1","#, "too large"),
+        ("sep=,\n", " ", "line 2: the entry is too large"),
+        ("key,value\na,1\n", ",", "line 3: the entry is too large"),
+        ("key,value\na,\"", "b\n", "line 2: the entry is too large"),
+        ("key,value\n", "a,\n", "keys without values"),
+        (r#"{"key":"a","value":"1","valueBase64":"Mg=="}"#, " ", "more than one key or value"),
+    ] {
+        let file = start.to_owned() + &repeated.repeat((6 << 20) / repeated.len());
+        let mut unread = file.as_bytes();
+        let message = read_all(&mut unread, None, |_| Err("an entry")).unwrap_err().to_string();
+        assert!(message.contains(error) && !unread.is_empty(), "{start}: {message}");
+    }
+    // The largest value may grow sixfold in JSON, and twofold in CSV.
+    let length = kv_cluster::protocol::MAX_REQUEST_BYTES - 1;
+    let json = format!(r#"{{"a":"{}"{}}}"#, r"\u0001".repeat(length), " ".repeat(length * 2));
+    for file in [json, format!("key,value\na,\"{0}{0}\"\n", "\"".repeat(length))] {
+        assert_eq!(entries(file).map(|entries| entries[0].1.len()), Ok(length));
+    }
+}

@@ -62,6 +62,15 @@ async fn requests_are_decompressed_and_malformed_ones_get_the_standard_codes(ser
             "{header:?}: {response:?}"
         );
     }
+
+    // The operations are counted first: decoding would fail at the malformed byte after them.
+    let request_txn =
+        Some(TxnRequest { failure: vec![RequestOp::default(); 70_000], ..TxnRequest::default() });
+    let success = vec![RequestOp { request_txn, ..RequestOp::default() }];
+    let txn = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
+    let mut call = client.open("etcdserverpb.KV/Txn").await;
+    call.send_body([&[0][..], &(txn.len() as u32 + 1).to_be_bytes(), &txn, &[0xff]].concat());
+    assert!(matches!(call.next::<TxnResponse>().await, Err((3, _))));
 }
 
 async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Servers) {
