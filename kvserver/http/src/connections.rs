@@ -150,7 +150,7 @@ impl Connections {
                 Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
                 _ => since.elapsed() > STALL_TIMEOUT,
             };
-            let has_capacity = table.close_candidate(is_idle)
+            let has_capacity = table.close_idle(is_idle)
                 || count < self.limit + RESERVED_CONNECTIONS
                 || table.close_idle(|(activity, _)| activity <= Activity::Queued);
             if !has_capacity {
@@ -185,37 +185,19 @@ impl Connections {
 
 impl ConnectionTable {
     /// Closes the least active connection for which `may_close` returns true, preferring the
-    /// oldest.
+    /// oldest. Searches only when no candidate is left.
     fn close_idle(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
-        let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-        let Some(((activity, _), id)) =
-            activities.filter(|(activity, _)| may_close(*activity)).min()
-        else {
-            return false;
-        };
-        self.close(id, activity);
-        true
-    }
-
-    /// Like [`close_idle`](Self::close_idle), but searches only when no candidate is left.
-    fn close_candidate(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
-        loop {
-            while let Some((seen, id)) = self.candidates.pop() {
-                if self.open.get(&id).is_some_and(|connection| connection.activity() == seen) {
-                    self.close(id, seen.0);
-                    return true;
-                }
-            }
-            let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-            self.candidates.extend(activities.filter(|(activity, _)| may_close(*activity)));
-            self.candidates.sort_unstable_by(|first, second| second.cmp(first));
+        let (activity, id) = loop {
             if self.candidates.is_empty() {
-                return false;
+                let all = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
+                self.candidates.extend(all.filter(|(activity, _)| may_close(*activity)));
+                self.candidates.sort_unstable_by(|first, second| second.cmp(first));
             }
-        }
-    }
-
-    fn close(&mut self, id: u64, activity: Activity) {
+            let Some((seen, id)) = self.candidates.pop() else { return false };
+            if may_close(seen) && self.open.get(&id).is_some_and(|open| open.activity() == seen) {
+                break (seen.0, id);
+            }
+        };
         // Stop counting the connection now, even though closing it takes a moment.
         if let Some(connection) = self.open.remove(&id) {
             if activity == Activity::Queued {
@@ -224,6 +206,7 @@ impl ConnectionTable {
                 connection.close.notify_one()
             }
         }
+        true
     }
 }
 

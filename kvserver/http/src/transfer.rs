@@ -258,6 +258,8 @@ async fn feed(
         };
         let failed = chunk.is_err();
         if sender.send(chunk).await.is_err() || failed {
+            // Closing a connection with unread data resets it, and the client may lose the error.
+            tokio::spawn(tokio::time::timeout(Duration::from_secs(2), body.count()));
             return;
         }
     }

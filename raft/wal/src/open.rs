@@ -110,8 +110,7 @@ fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFil
     Ok(owner)
 }
 
-/// Whether a file is a snapshot or a segment that was being written. Operators may have stored other
-/// files in the directory.
+/// Whether a file is a snapshot or a segment that was being written, and not an operator's.
 fn is_unfinished(name: &str) -> bool {
     name.strip_suffix(NEW_SUFFIX)
         .is_some_and(|stem| stem == FREE_SEGMENT || stem.parse::<u64>().is_ok())

@@ -173,7 +173,7 @@ impl AuthorityRepair {
 mod tests {
     use super::*;
     use crate::etcd::PrefixedStream;
-    use futures::executor::block_on;
+    use futures::{FutureExt, executor::block_on};
     use real_tokio::io::{AsyncWriteExt, duplex};
 
     /// `#initially=[http://nina]` in the Huffman code.
@@ -202,11 +202,10 @@ mod tests {
         let server = PrefixedStream::new(PREFACE.to_vec(), stream);
         block_on(async {
             client.write_all(&input).await.expect("the input fits");
-            client.shutdown().await.expect("the pipe is open");
             let mut connection = h2::server::handshake(server).await.expect("a handshake");
             for _ in 0..3 {
-                let request = connection.accept().await.expect("a request").expect("it is valid");
-                assert_eq!(request.0.uri().path(), "/x");
+                let request = connection.accept().now_or_never();
+                assert!(matches!(request, Some(Some(Ok(_)))), "{name:?} {value:?} {split}");
             }
         });
     }

@@ -306,7 +306,7 @@ fn huge_entries_are_refused_before_they_are_read() {
         (r#"{"header":["#, "{},", "too large"),
         ("{", r#""index":"1","#, "too large"),
         ("sep=,\n", " ", "line 2: the entry is too large"),
-        ("key,value\na,1\n", ",", "line 3: the entry is too large"),
+        ("key,value\n\n", ",", "line 3: the entry is too large"),
         ("key,value\na,\"", "b\n", "line 2: the entry is too large"),
         ("key,value\n", "a,\n", "keys without values"),
         (r#"{"key":"a","value":"1","valueBase64":"Mg=="}"#, " ", "more than one key or value"),
