@@ -108,6 +108,9 @@ pub(crate) struct Connections {
 #[derive(Default)]
 struct ConnectionTable {
     open: BTreeMap<u64, Arc<Connection>>,
+    /// What remains of the last search for idle connections, with the next one to close at the end.
+    /// Without it, every new connection would examine all the others.
+    candidates: Vec<((Activity, Instant), u64)>,
     next_id: u64,
     /// Whether a warning about the limit has been logged.
     warned: bool,
@@ -182,13 +185,18 @@ impl Connections {
 
 impl ConnectionTable {
     /// Closes the least active connection for which `may_close` returns true, preferring the
-    /// oldest.
+    /// oldest. Searches only when no candidate is left.
     fn close_idle(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
-        let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-        let Some(((activity, _), id)) =
-            activities.filter(|(activity, _)| may_close(*activity)).min()
-        else {
-            return false;
+        let (activity, id) = loop {
+            if self.candidates.is_empty() {
+                let all = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
+                self.candidates.extend(all.filter(|(activity, _)| may_close(*activity)));
+                self.candidates.sort_unstable_by(|first, second| second.cmp(first));
+            }
+            let Some((seen, id)) = self.candidates.pop() else { return false };
+            if may_close(seen) && self.open.get(&id).is_some_and(|open| open.activity() == seen) {
+                break (seen.0, id);
+            }
         };
         // Stop counting the connection now, even though closing it takes a moment.
         if let Some(connection) = self.open.remove(&id) {
