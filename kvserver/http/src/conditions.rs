@@ -5,7 +5,6 @@
 
 use crate::App;
 use crate::answer::ApiError;
-use crate::query::Query;
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
@@ -20,24 +19,11 @@ const CONDITIONS: [HeaderName; 4] =
 /// allocations.
 pub(crate) fn can_skip_check(request: &Request) -> bool {
     !CONDITIONS.iter().any(|name| request.headers().contains_key(name))
-        && !has_unexpected_body(request)
-        && !has_unexpected_query(request)
+        && !is_read_with_body(request)
 }
 
-fn has_unexpected_body(request: &Request) -> bool {
-    let path = request.uri().path();
-    let accepts_body = match *request.method() {
-        Method::GET | Method::HEAD => false,
-        Method::DELETE => path.starts_with("/kv/") || path.ends_with("/permissions"),
-        _ => true,
-    };
-    !accepts_body && !request.body().is_end_stream()
-}
-
-/// The handlers of all other routes check their own parameters.
-fn has_unexpected_query(request: &Request) -> bool {
-    let is_under = |prefix: &&str| request.uri().path().starts_with(prefix);
-    request.uri().query().is_some() && ["/auth", "/leases/", "/cluster/token"].iter().any(is_under)
+fn is_read_with_body(request: &Request) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD) && !request.body().is_end_stream()
 }
 
 /// Rejects requests with unsupported conditions, and passes on the rest.
@@ -55,10 +41,7 @@ pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Resp
              if it does not exist, use {{\"if\":null}}"
         )));
     }
-    if has_unexpected_query(&request) {
-        Query::parse(request.uri(), &[])?;
-    }
-    if !has_unexpected_body(&request) {
+    if !is_read_with_body(&request) {
         return Ok(next.run(request).await);
     }
     let (parts, body) = request.into_parts();

@@ -34,7 +34,7 @@ impl Query {
     /// Parses the parameters, rejecting any that are not in `allowed`.
     pub(crate) fn parse(uri: &Uri, allowed: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
-        let mut names = Vec::new();
+        let mut selector = None;
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let bytes = decode(&value.replace('+', " "));
@@ -50,14 +50,9 @@ impl Query {
                     name.escape_debug()
                 )));
             }
-            let conflicts = |other: &&&str| {
-                **other == name || matches!((**other, name), ("key", "prefix") | ("prefix", "key"))
-            };
-            if let Some(other) = names.iter().find(conflicts) {
-                let message = format!("`{name}` conflicts with the earlier `{other}`. Remove one");
-                return Err(ApiError::bad_request(message));
+            if matches!(name, "key" | "prefix") && *selector.get_or_insert(name) != name {
+                return Err(ApiError::bad_request("expected either `key` or `prefix`"));
             }
-            names.push(name);
             match name {
                 "consistency" => query.consistency = value.parse().map_err(ApiError::invalid)?,
                 "raw" => query.raw = parse_flag(name, &value)?,

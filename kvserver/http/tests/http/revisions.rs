@@ -36,10 +36,7 @@ fn transactions_are_atomic() {
     );
     for (method, path, body) in [
         ("GET", "/pairs?key=a&prefix=b", ""),
-        ("GET", "/kv?prefix=a&prefix=b", ""),
         ("PUT", "/kv/a", r#"{"value":"2","if":null,"ifBase64":"MQ=="}"#),
-        ("DELETE", "/leases/1f", r#"{"if":"1"}"#),
-        ("POST", "/leases/1f?seconds=9", ""),
     ] {
         assert_eq!(store.send_form(method, path, body).status, 400, "{path}");
     }
