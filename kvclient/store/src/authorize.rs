@@ -4,7 +4,9 @@
 //! exists. A transaction needs the permissions for both of its branches.
 
 use crate::auth::{Access, Auth, AuthError, Caller, Permission, ROOT, User};
+use crate::store::LeaseState;
 use crate::{Bytes, Command, Keys, LeaseId, Operation, Store};
+use std::ops::Bound;
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug)]
@@ -127,7 +129,24 @@ impl Rights<'_> {
     }
 
     fn covers_lease(&self, access: Access, lease: LeaseId) -> bool {
-        self.store.keys_of(lease).into_iter().flatten().all(|key| self.covers_key(access, key))
+        if access == Access::ReadWrite {
+            return self.covers_lease(Access::Read, lease)
+                && self.covers_lease(Access::Write, lease);
+        }
+        let Some(LeaseState { keys, .. }) = self.store.leases.get(&lease) else { return true };
+        // Every put with a lease gets here, so skip all keys that the same permission covers.
+        let mut next = keys.first();
+        while let Some(key) = next {
+            let mut permissions = self.store.auth.permissions(self.user, access);
+            let end = match permissions.find(|permission| permission.keys.contains(key)) {
+                None => return false,
+                Some(Permission { keys: Keys::From(_), .. }) => return true,
+                Some(Permission { keys: Keys::Range(_, end), .. }) => Bound::Included(end),
+                Some(Permission { keys: Keys::One(key), .. }) => Bound::Excluded(key),
+            };
+            next = keys.range::<Bytes, _>((end, Bound::Unbounded)).next();
+        }
+        true
     }
 
     fn covers_key(&self, access: Access, key: &Bytes) -> bool {

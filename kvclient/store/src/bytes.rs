@@ -21,7 +21,32 @@ pub struct Bytes(Repr);
 #[derive(Clone)]
 enum Repr {
     Inline(u8, [u8; MAX_INLINE_BYTES]),
-    Shared(Arc<[u8]>),
+    /// The string starts at this offset, after a header.
+    Shared(u8, Arc<[u8]>),
+}
+
+impl Bytes {
+    /// Stores a header in the same allocation. Only [`Bytes::header`] sees it.
+    pub(crate) fn with_header(header: &[u8], bytes: &[u8]) -> Bytes {
+        let offset = u8::try_from(header.len()).expect("headers are short");
+        Bytes(Repr::Shared(offset, [header, bytes].concat().into()))
+    }
+
+    #[inline]
+    pub(crate) fn header(&self) -> &[u8] {
+        match &self.0 {
+            Repr::Inline(..) => &[],
+            Repr::Shared(offset, bytes) => &bytes[..usize::from(*offset)],
+        }
+    }
+
+    /// Returns an estimate of the memory that it takes on the heap.
+    pub(crate) fn heap_bytes(&self) -> u64 {
+        let Repr::Shared(_, bytes) = &self.0 else { return 0 };
+        let size = 2 * size_of::<usize>() + bytes.len();
+        // Allocators have about four size classes for each power of two.
+        size.next_multiple_of((size.next_power_of_two() / 8).clamp(16, 4096)) as u64
+    }
 }
 
 impl Deref for Bytes {
@@ -31,7 +56,7 @@ impl Deref for Bytes {
     fn deref(&self) -> &[u8] {
         match &self.0 {
             Repr::Inline(length, bytes) => &bytes[..usize::from(*length)],
-            Repr::Shared(bytes) => bytes,
+            Repr::Shared(offset, bytes) => &bytes[usize::from(*offset)..],
         }
     }
 }
@@ -100,7 +125,7 @@ impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
         let bytes = bytes.as_ref();
         let mut inline = [0; MAX_INLINE_BYTES];
         let Some(prefix) = inline.get_mut(..bytes.len()) else {
-            return Bytes(Repr::Shared(bytes.into()));
+            return Bytes(Repr::Shared(0, bytes.into()));
         };
         prefix.copy_from_slice(bytes);
         Bytes(Repr::Inline(bytes.len() as u8, inline))

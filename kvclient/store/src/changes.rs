@@ -3,7 +3,6 @@
 use crate::history::Change;
 use crate::versions::{Version, Versions};
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
-use std::collections::BTreeMap;
 
 /// The maximum size of the values in one batch of events. The last revision of a batch may exceed
 /// it.
@@ -17,13 +16,16 @@ impl Store {
     /// Compacts the history before this revision.
     pub(crate) fn compact(&mut self, revision: Revision) {
         let revision = self.gap_end(revision).unwrap_or(revision);
+        let allowed = self.compacted..=self.revision;
+        assert!(allowed.contains(&revision), "compaction to {revision}, outside {allowed:?}");
         self.compacted = revision;
         self.gaps.retain(|(_, first)| *first > revision);
         let changes = &mut self.changes;
         while let Some(change) =
             changes.list.get(changes.compacted_count).filter(|change| change.revision < revision)
         {
-            changes.bytes -= u64::from(change.size);
+            let bytes = changes.bytes.checked_sub(change.size.into());
+            changes.bytes = bytes.expect("all changes are counted");
             changes.compacted_count += 1;
         }
     }
@@ -49,27 +51,18 @@ impl Store {
     /// Creates a store with these pairs, sorted by key. All pairs have the same revision, and
     /// watches start after it.
     pub fn from_pairs(pairs: impl Iterator<Item = (Bytes, Bytes)>, revision: Revision) -> Store {
-        let version = |((key, value), order)| {
-            let value = Some(value);
-            let first = Version {
-                modified: revision,
+        let mut store = Store { revision, ..Store::default() };
+        for ((key, value), order) in pairs.zip(0..) {
+            let (modified, created, value) = (revision, revision, Some(value));
+            store.add_version(&key, |_| Version {
+                modified,
                 order,
                 value,
-                created: revision,
+                created,
                 version: 1,
                 lease: 0,
-            };
-            (key, Versions::new(first))
-        };
-        let keys: BTreeMap<_, _> = pairs.zip(0..).map(version).collect();
-        let bytes = keys
-            .iter()
-            .flat_map(|(key, versions): (_, &Versions)| {
-                versions.all().map(|version| version.bytes(key))
-            })
-            .sum();
-        let mut store =
-            Store { revision, count: keys.len() as u64, bytes, keys, ..Store::default() };
+            });
+        }
         store.start_without_history(0);
         store
     }
@@ -103,33 +96,52 @@ impl Store {
     }
 
     /// Frees the memory used by up to `limit` compacted changes. Every command frees some; idle
-    /// servers can call this to free more. Returns false if nothing is left to free.
+    /// servers call this to free the rest. Returns false if nothing is left to free.
     pub fn free_memory(&mut self, limit: usize) -> bool {
+        let floor = self.floor();
+        (0..limit).all(|_| self.remove_oldest_change(floor) || self.sweep_change(floor))
+    }
+
+    /// Returns the oldest revision that a client or a snapshot in progress can read.
+    fn floor(&mut self) -> Revision {
         self.readers.retain(|reader| reader.strong_count() > 0);
-        let oldest_read =
-            self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
-        let floor = oldest_read.unwrap_or(self.compacted).min(self.compacted);
-        for _ in 0..limit {
-            let changes = &mut self.changes;
-            let front = changes
-                .list
-                .front()
-                .filter(|change| changes.compacted_count > 0 && change.revision < floor);
-            let Some(Change { key, .. }) = front.cloned() else { return false };
-            changes.list.pop_front();
-            changes.compacted_count -= 1;
-            let Some(versions) = self.keys.get_mut(&key) else { continue };
-            if !versions.remove_obsolete(floor, |version| self.bytes -= version.bytes(&key)) {
-                self.keys.remove(&key);
-            }
-        }
+        let floors = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor));
+        floors.fold(self.compacted, Revision::min)
+    }
+
+    /// Removes the oldest change if it precedes `floor`, and frees the version that it replaced.
+    fn remove_oldest_change(&mut self, floor: Revision) -> bool {
+        let changes = &mut self.changes;
+        let Some(change) = changes.list.get(0).filter(|change| change.revision < floor) else {
+            return false;
+        };
+        self.keys.remove_obsolete(&change.key, floor, change.revision);
+        changes.list.pop_front();
+        changes.compacted_count =
+            changes.compacted_count.checked_sub(1).expect("only compacted changes are removed");
+        changes.swept_count = changes.swept_count.saturating_sub(1);
+        true
+    }
+
+    /// Frees the version that the next change at `floor` replaced. The change can still be watched.
+    fn sweep_change(&mut self, floor: Revision) -> bool {
+        let next = self.changes.list.get(self.changes.swept_count);
+        let Some(change) = next.filter(|change| change.revision == floor) else { return false };
+        self.keys.remove_obsolete(&change.key, floor, floor);
+        self.changes.swept_count += 1;
         true
     }
 
     /// Enforces the history size limit and frees some memory. Called at the end of every command.
     pub(crate) fn finish_command(&mut self, change_count: u32) {
         self.limit_history();
-        self.free_memory(CLEANUP_BATCH + 2 * change_count as usize);
+        // Sweeping is left to idle time: with a full history, it would look up every key twice.
+        let floor = self.floor();
+        for _ in 0..CLEANUP_BATCH + 2 * change_count as usize {
+            if !self.remove_oldest_change(floor) {
+                break;
+            }
+        }
     }
 
     /// Returns the keys changed at `revision`, provided that it is the revision of the last write.

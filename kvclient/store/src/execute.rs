@@ -3,11 +3,12 @@
 //! Commands are fully validated before anything is written: first the operations to execute are
 //! selected, then all of them are checked.
 
+use crate::history::Change;
+use crate::record::VersionRef;
 use crate::store::LeaseState;
-use crate::versions::{Version, Versions};
+use crate::versions::Version;
 use crate::{
-    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read,
-    Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, Operation, Pair, Put, Read, Revision, Store,
 };
 
 /// An operation to execute. For a transaction, contains only the selected branch.
@@ -119,8 +120,10 @@ impl Store {
             }
             Command::Revoke(lease) => {
                 let revoked_lease = self.leases.remove(lease).ok_or(CommandError::NoLease)?;
-                for key in &revoked_lease.keys {
-                    self.delete_key(key, &mut pending);
+                self.attached_count -= revoked_lease.keys.len();
+                for key in revoked_lease.keys {
+                    let old = self.delete_key(&key, &mut pending);
+                    assert_eq!(old.lease, *lease, "a lease lists a key of another lease");
                 }
                 Done::Settled
             }
@@ -188,7 +191,7 @@ impl Store {
     }
 
     fn check_put(&self, put: &Put) -> Result<(), CommandError> {
-        if put.requires_existing_key() && self.current_version(&put.key).is_none() {
+        if put.requires_existing_key() && self.keys.live.get(&put.key).is_none() {
             return Err(CommandError::NothingToKeep);
         }
         let is_lease_known =
@@ -201,13 +204,10 @@ impl Store {
             PlannedOperation::Read(read) => Done::Read(self.execute_read(read)),
             PlannedOperation::Put(put) => Done::Put(self.put(put, pending)),
             PlannedOperation::Delete(delete) => {
-                let exists = |(key, versions): (&Bytes, &Versions)| {
-                    versions.last().value.is_some().then(|| key.clone())
-                };
-                let keys: Vec<Bytes> = self.in_range(&delete.keys).filter_map(exists).collect();
-                let deleted: Vec<Pair> =
-                    keys.iter().filter_map(|key| self.delete_key(key, pending)).collect();
-                Done::Delete(keys.len() as u64, if delete.previous { deleted } else { Vec::new() })
+                let existing = self.keys.range(&delete.keys, Revision::MAX);
+                let keys: Vec<Bytes> = existing.map(|(key, _)| key.clone()).collect();
+                let deleted = keys.iter().map(|key| self.delete_key(key, pending));
+                Done::Delete(keys.len() as u64, deleted.filter(|_| delete.previous).collect())
             }
             PlannedOperation::Txn(succeeded, branch) => Done::Txn(
                 *succeeded,
@@ -217,68 +217,60 @@ impl Store {
         Answer { revision: pending.current_revision(), done }
     }
 
-    /// Returns the current version of a key, if the key exists.
-    fn current_version(&self, key: &Bytes) -> Option<&Version> {
-        self.keys.get(key).map(Versions::last).filter(|last| last.value.is_some())
-    }
-
     /// Writes a key. Returns the previous pair if it was requested.
     fn put(&mut self, put: &Put, pending: &mut PendingRevision) -> Option<Pair> {
-        // Finding the key is most of the cost, so it is done once.
-        let versions = self.keys.get_mut(&put.key);
-        let old = versions.as_deref().map(Versions::last).filter(|last| last.value.is_some());
-        let old_lease = old.map_or(0, |old| old.lease);
-        let is_new = old.is_none();
-        let previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
-        let new = Version {
-            modified: pending.revision,
-            order: pending.change_count,
-            value: put.value.clone().or_else(|| old?.value.clone()),
-            created: old.map_or(pending.revision, |old| old.created),
-            version: old.map_or(0, |old| old.version) + 1,
-            lease: put.lease.unwrap_or(old_lease),
-        };
-        let lease = new.lease;
-        pending.change_count += 1;
-        self.count += u64::from(is_new);
-        self.bytes += new.bytes(&put.key);
-        self.changes.push(
-            (new.modified, new.order),
-            &put.key,
-            new.value.as_deref().map_or(0, <[u8]>::len),
-        );
-        match versions {
-            Some(versions) => versions.push(new),
-            None => drop(self.keys.insert(put.key.clone(), Versions::new(new))),
-        }
-        if old_lease != lease {
-            self.detach(&put.key, old_lease);
-            if let Some(lease) = self.leases.get_mut(&lease) {
-                lease.keys.insert(put.key.clone());
+        let mut previous = None;
+        let change = self.add_version(&put.key, |old| {
+            previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
+            let value = put.value.as_ref().or(old.and_then(|old| old.value));
+            Version {
+                modified: pending.revision,
+                order: pending.change_count,
+                value: Some(value.expect("a preserved value has been checked to exist").clone()),
+                created: old.map_or(pending.revision, |old| old.created),
+                version: old.map_or(0, |old| old.version) + 1,
+                lease: put.lease.unwrap_or(old.map_or(0, |old| old.lease)),
             }
-        }
+        });
+        pending.change_count += 1;
+        self.changes.push(change);
         previous
     }
 
-    /// Deletes a key and returns the previous pair, or `None` if the key did not exist.
-    fn delete_key(&mut self, key: &Bytes, pending: &mut PendingRevision) -> Option<Pair> {
-        let versions = self.keys.get_mut(key)?;
-        let old = versions.last().pair(key)?;
-        let modified = pending.revision;
-        let order = pending.change_count;
-        let tombstone = Version { modified, order, value: None, created: 0, version: 0, lease: 0 };
+    /// Deletes a key that exists, and returns the previous pair.
+    fn delete_key(&mut self, key: &Bytes, pending: &mut PendingRevision) -> Pair {
+        let mut previous = None;
+        let change = self.add_version(key, |old| {
+            previous = old.and_then(|old| old.pair(key));
+            let (modified, order) = (pending.revision, pending.change_count);
+            Version { modified, order, value: None, created: 0, version: 0, lease: 0 }
+        });
         pending.change_count += 1;
-        self.count -= 1;
-        self.bytes += tombstone.bytes(key);
-        self.changes.push((modified, order), key, 0);
-        versions.push(tombstone);
-        self.detach(key, old.lease);
-        Some(old)
+        self.changes.push(change);
+        previous.expect("only existing keys are deleted")
     }
 
-    fn detach(&mut self, key: &Bytes, lease: LeaseId) {
-        if let Some(lease) = self.leases.get_mut(&lease) {
-            lease.keys.remove(key);
+    /// Adds the version that `next` derives from the key's current one, and moves the key to the
+    /// new version's lease. Returns the change for the history.
+    pub(crate) fn add_version(
+        &mut self,
+        key: &Bytes,
+        next: impl FnOnce(Option<VersionRef<'_>>) -> Version,
+    ) -> Change {
+        let mut old_lease = 0;
+        let (key, new) = self.keys.push(key, |old| {
+            old_lease = old.map_or(0, |old| old.lease);
+            next(old)
+        });
+        let new_lease = if new.value.is_some() { new.lease } else { 0 };
+        if old_lease != new_lease {
+            if let Some(lease) = self.leases.get_mut(&old_lease) {
+                self.attached_count -= usize::from(lease.keys.remove(&key));
+            }
+            if let Some(lease) = self.leases.get_mut(&new_lease).filter(|_| new_lease != 0) {
+                self.attached_count += usize::from(lease.keys.insert(key.clone()));
+            }
         }
+        Change::new(key, &new)
     }
 }

@@ -1,7 +1,8 @@
 //! The list of changes: which key changed at which revision.
 
-use crate::{Bytes, Revision};
+use crate::{Bytes, Revision, Version};
 use std::collections::VecDeque;
+use std::ops::RangeFrom;
 
 /// The default history size limit in bytes. It keeps memory bounded if no client compacts: above
 /// the limit, the oldest revisions are compacted. Each change counts as the size of its key and
@@ -9,6 +10,7 @@ use std::collections::VecDeque;
 pub const DEFAULT_HISTORY_BYTES: u64 = 128 << 20;
 /// The bytes charged for each change in addition to its key and value.
 const CHANGE_OVERHEAD: usize = 64;
+pub(crate) const CHUNK_LEN: usize = 1024;
 
 /// A change to a key.
 #[derive(Clone, Debug)]
@@ -20,29 +22,90 @@ pub(crate) struct Change {
     pub(crate) key: Bytes,
 }
 
+impl Change {
+    pub(crate) fn new(key: Bytes, version: &Version) -> Change {
+        let value_len = version.value.as_deref().map_or(0, <[u8]>::len);
+        let size = u32::try_from(key.len() + value_len + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
+        Change { revision: version.modified, order: version.order, size, key }
+    }
+}
+
+/// A queue of changes. Unlike a single `VecDeque`, it never copies them to grow, and it shrinks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChangeList {
+    chunks: VecDeque<VecDeque<Change>>,
+    /// The number of changes that have been removed from the first chunk.
+    removed_count: usize,
+    len: usize,
+}
+
+impl ChangeList {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn get(&self, position: usize) -> Option<&Change> {
+        match (self.removed_count + position) / CHUNK_LEN {
+            0 => self.chunks.front()?.get(position),
+            chunk => self.chunks.get(chunk)?.get((self.removed_count + position) % CHUNK_LEN),
+        }
+    }
+
+    pub(crate) fn range(&self, range: RangeFrom<usize>) -> impl Iterator<Item = &Change> {
+        range.map_while(|position| self.get(position))
+    }
+
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Change> {
+        self.chunks.iter().flatten()
+    }
+
+    fn partition_point(&self, is_before: impl Fn(&Change) -> bool) -> usize {
+        let chunk = self.chunks.partition_point(|chunk| chunk.back().is_some_and(&is_before));
+        let Some(changes) = self.chunks.get(chunk) else { return self.len };
+        (chunk * CHUNK_LEN).saturating_sub(self.removed_count) + changes.partition_point(is_before)
+    }
+
+    fn push_back(&mut self, change: Change) {
+        let chunk = (self.removed_count + self.len) / CHUNK_LEN;
+        if chunk == self.chunks.len() {
+            self.chunks.push_back(VecDeque::with_capacity(CHUNK_LEN));
+        }
+        self.chunks[chunk].push_back(change);
+        self.len += 1;
+    }
+
+    pub(crate) fn pop_front(&mut self) -> Option<Change> {
+        let change = self.chunks.front_mut()?.pop_front()?;
+        self.len -= 1;
+        self.removed_count = (self.removed_count + 1) % CHUNK_LEN;
+        if self.removed_count == 0 {
+            self.chunks.pop_front();
+        }
+        Some(change)
+    }
+}
+
 /// All changes, in order.
 ///
 /// Invariant: the commands alone determine which revisions are compacted. Compacted changes may
 /// linger in memory, because memory is freed incrementally.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
-    pub(crate) list: VecDeque<Change>,
+    pub(crate) list: ChangeList,
     /// The number of changes at the front that are compacted but not yet removed.
     pub(crate) compacted_count: usize,
+    /// The number of changes at the front whose previous versions have already been freed.
+    pub(crate) swept_count: usize,
     /// The total size of the changes that are not compacted.
     pub(crate) bytes: u64,
 }
 
 impl Changes {
-    pub(crate) fn push(
-        &mut self,
-        (revision, order): (Revision, u32),
-        key: &Bytes,
-        value_len: usize,
-    ) {
-        let size = u32::try_from(key.len() + value_len + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
-        self.bytes += u64::from(size);
-        self.list.push_back(Change { revision, order, size, key: key.clone() });
+    pub(crate) fn push(&mut self, change: Change) {
+        let last = self.list.iter().next_back().map(|last| (last.revision, last.order));
+        assert!(last <= Some((change.revision, change.order)), "the history is out of order");
+        self.bytes += u64::from(change.size);
+        self.list.push_back(change);
     }
 
     /// Returns the position of the first change at or after this revision.

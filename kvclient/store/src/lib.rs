@@ -15,7 +15,7 @@
 //!   key more than once.
 //! - Commands are atomic: a refused command changes nothing.
 //!
-//! Decision: all versions are in memory, in one map by key, and a separate list records which key
+//! Decision: all versions are in memory, sorted by key, and a separate list records which key
 //! changed at which revision. Reason: a read at any revision is a simple lookup, and slow watchers
 //! need no buffers because they read the list. Rejected: a persistent tree for each revision, which
 //! needs twice the memory for a million keys.
@@ -27,8 +27,11 @@ mod bytes;
 mod changes;
 mod execute;
 mod history;
+mod index;
+mod key_map;
 mod keys;
 mod read;
+mod record;
 mod request;
 mod snapshot;
 mod store;

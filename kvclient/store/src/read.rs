@@ -1,11 +1,10 @@
 //! Reads and transaction conditions.
 
-use crate::versions::{Version, Versions};
+use crate::record::VersionRef;
 use crate::{
     Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult,
     Relation, Revision, Store,
 };
-use std::ops::Bound;
 
 impl Store {
     /// Reads pairs.
@@ -43,12 +42,15 @@ impl Store {
         revision: Revision,
     ) -> Result<impl Iterator<Item = Pair> + use<'_>, CommandError> {
         self.check_revision(&Read { revision: Some(revision), ..Read::of(keys.clone()) })?;
-        Ok(self.in_range(keys).filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
+        Ok(self
+            .keys
+            .range(keys, revision)
+            .filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
     }
 
     /// Returns the current pairs in this key range, in key order.
     pub fn scan(&self, keys: &Keys) -> impl Iterator<Item = Pair> + use<'_> {
-        self.in_range(keys).filter_map(|(key, versions)| versions.last().pair(key))
+        self.keys.range(keys, Revision::MAX).filter_map(|(key, versions)| versions.last().pair(key))
     }
 
     pub(crate) fn check_revision(&self, read: &Read) -> Result<(), CommandError> {
@@ -71,24 +73,6 @@ impl Store {
         gap.map(|(_, first)| *first)
     }
 
-    pub(crate) fn in_range(
-        &self,
-        keys: &Keys,
-    ) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
-        let from = Bound::Included(&**keys.first());
-        let (single_key, range) = match keys {
-            // A range searches the tree twice.
-            Keys::One(key) => (self.keys.get_key_value(key), None),
-            // An inverted range is empty, and `BTreeMap::range` would panic.
-            Keys::Range(first, end) if first >= end => (None, None),
-            Keys::Range(_, end) => {
-                (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end)))))
-            }
-            Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
-        };
-        single_key.into_iter().chain(range.into_iter().flatten())
-    }
-
     /// Executes a read. During a command, this includes the command's own writes.
     pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
         let revision = read.revision.unwrap_or(Revision::MAX);
@@ -98,7 +82,7 @@ impl Store {
         let is_in_key_order = read.order.is_none() && bounds == [(None, None); 2];
         let mut result = ReadResult::default();
         let mut match_count = 0;
-        for (key, versions) in self.in_range(&read.keys) {
+        for (key, versions) in self.keys.range(&read.keys, revision) {
             let Some(version) = versions.at(revision).filter(|version| version.value.is_some())
             else {
                 continue;
@@ -143,19 +127,16 @@ impl Store {
 
     /// Whether a condition holds.
     pub(crate) fn condition_holds(&self, compare: &Compare) -> bool {
-        let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
-        let mut existing = versions.filter(|last| last.value.is_some()).peekable();
+        let mut existing = self.keys.range(&compare.keys, Revision::MAX).peekable();
         if existing.peek().is_none() {
-            let missing_version =
-                Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
-            return satisfies(compare, &missing_version);
+            return satisfies(compare, VersionRef::default());
         }
-        existing.all(|version| satisfies(compare, version))
+        existing.all(|(_, versions)| satisfies(compare, versions.last()))
     }
 }
 
-fn satisfies(compare: &Compare, current: &Version) -> bool {
-    let ordering = match (&compare.to, &current.value) {
+fn satisfies(compare: &Compare, current: VersionRef<'_>) -> bool {
+    let ordering = match (&compare.to, current.value) {
         (Operand::Version(version), _) => current.version.cmp(version),
         (Operand::Created(revision), _) => current.created.cmp(revision),
         (Operand::Modified(revision), _) => current.modified.cmp(revision),

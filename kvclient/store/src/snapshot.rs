@@ -5,12 +5,12 @@
 //! that are still in memory are left out.
 
 use crate::auth::Auth;
+use crate::history::{CHUNK_LEN, Change};
 use crate::store::LeaseState;
-use crate::versions::{Version, Versions};
-use crate::{Bytes, LeaseId, Revision, Store};
+use crate::versions::Version;
+use crate::{Bytes, Keys, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// The metadata that precedes the keys.
@@ -36,9 +36,9 @@ pub struct KeyHistory {
     pub versions: Vec<Version>,
 }
 
-/// The maximum number of keys scanned per call, so that other work can run. Deleted keys count too,
-/// even if they are not part of the snapshot.
-const MAX_SCANNED_KEYS: usize = 5_000;
+/// The maximum number of keys and versions scanned per call, so that other work can run. Deleted
+/// keys count too, even if they are not part of the snapshot.
+const MAX_STEPS: usize = 10_000;
 
 /// A snapshot that is being read. While it exists, the store retains the versions that it needs.
 #[derive(Debug)]
@@ -49,7 +49,12 @@ pub struct Snapshot {
     pub metadata: BTreeMap<String, Bytes>,
     /// The users and roles, unless there have never been any.
     pub auth: Option<Auth>,
-    start_bound: Bound<Bytes>,
+    /// The key at which the scan resumes; `None` at the end.
+    next_key: Option<Bytes>,
+    /// The versions of that key that have already been collected.
+    collected: Vec<Version>,
+    /// The number of live keys that the scan has yet to find.
+    missing_count: i64,
     /// The keys collected for the next part, and their size in bytes.
     part: (Vec<KeyHistory>, usize),
     floor: Arc<Revision>,
@@ -88,7 +93,9 @@ impl Store {
             head,
             metadata: self.metadata.clone(),
             auth: self.auth.is_used().then(|| self.auth.clone()),
-            start_bound: Bound::Unbounded,
+            next_key: Some(Bytes::default()),
+            collected: Vec::new(),
+            missing_count: self.count() as i64,
             part: Default::default(),
             floor,
         }
@@ -102,28 +109,37 @@ impl Snapshot {
         if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
             return Next::Replaced;
         }
-        let rest = store.keys.range((self.start_bound.clone(), Bound::Unbounded));
-        for (scanned_count, (key, versions)) in rest.enumerate() {
+        let Head { compacted, revision, .. } = self.head;
+        let mut steps_left = MAX_STEPS;
+        let Some(first) = self.next_key.take() else { return Next::End };
+        for (key, versions) in store.keys.range(&Keys::From(first), Revision::MIN) {
             let (keys, bytes) = &mut self.part;
-            if *bytes >= max_bytes {
+            let collected = &mut self.collected;
+            if *bytes >= max_bytes && collected.is_empty() {
+                self.next_key = Some(key.clone());
                 return Next::Part(std::mem::take(&mut self.part).0);
             }
-            if scanned_count == MAX_SCANNED_KEYS {
+
+            let visible = versions.visible_versions(compacted, revision, collected.len());
+            collected.reserve_exact(visible.len());
+            for version in visible.take(steps_left) {
+                *bytes += size_of::<Version>() + version.value.map_or(0, |value| value.len());
+                collected.push(version.to_version());
+                steps_left -= 1;
+            }
+            if steps_left == 0 {
+                self.next_key = Some(key.clone());
                 return Next::Pending;
             }
-            self.start_bound = Bound::Excluded(key.clone());
-            let versions: Vec<Version> = versions
-                .visible_versions(self.head.compacted, self.head.revision)
-                .cloned()
-                .collect();
-            if !versions.is_empty() {
-                let value_sizes =
-                    versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
-                *bytes +=
-                    key.len() + value_sizes.sum::<usize>() + versions.len() * size_of::<Version>();
-                keys.push(KeyHistory { key: key.clone(), versions });
+            steps_left -= 1;
+
+            if let Some(last) = collected.last() {
+                self.missing_count -= i64::from(last.value.is_some());
+                *bytes += key.len();
+                keys.push(KeyHistory { key: key.clone(), versions: std::mem::take(collected) });
             }
         }
+        assert_eq!(self.missing_count, 0, "the snapshot does not have the store's keys");
         let (last, _) = std::mem::take(&mut self.part);
         if last.is_empty() { Next::End } else { Next::Part(last) }
     }
@@ -133,8 +149,9 @@ impl Snapshot {
 #[derive(Debug)]
 pub struct StoreBuilder {
     store: Store,
-    /// The changes that can be watched, in key order.
-    changes: Vec<(Revision, u32, Bytes, usize)>,
+    /// The changes that can be watched, grouped by revision. Each group is freed once it has been
+    /// sorted into the history, so the changes are not in memory twice.
+    changes: BTreeMap<Revision, Vec<Change>>,
 }
 
 impl StoreBuilder {
@@ -146,7 +163,7 @@ impl StoreBuilder {
         let to_lease =
             |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
         store.leases = head.leases.into_iter().map(to_lease).collect();
-        StoreBuilder { store, changes: Vec::new() }
+        StoreBuilder { store, changes: BTreeMap::new() }
     }
 
     /// Sets the values of [`Snapshot::metadata`].
@@ -162,31 +179,27 @@ impl StoreBuilder {
     /// Adds the next keys.
     pub fn add(&mut self, keys: Vec<KeyHistory>) {
         for KeyHistory { key, versions } in keys {
-            let watchable_versions =
-                versions.iter().filter(|version| version.modified >= self.store.compacted);
-            self.changes.extend(watchable_versions.map(|version| {
-                (
-                    version.modified,
-                    version.order,
-                    key.clone(),
-                    version.value.as_deref().map_or(0, <[u8]>::len),
-                )
-            }));
-            let Some(versions) = Versions::from_vec(versions) else { continue };
-            self.store.count += u64::from(versions.last().value.is_some());
-            self.store.bytes += versions.all().map(|version| version.bytes(&key)).sum::<u64>();
-            if let Some(lease) = self.store.leases.get_mut(&versions.last().lease) {
-                lease.keys.insert(key.clone());
+            for version in versions {
+                self.add_version(&key, version);
             }
-            self.store.keys.insert(key, versions);
+        }
+    }
+
+    /// Adds a version of a key, after its older ones.
+    pub fn add_version(&mut self, key: &Bytes, version: Version) {
+        let change = self.store.add_version(key, |_| version);
+        if change.revision >= self.store.compacted {
+            self.changes.entry(change.revision / CHUNK_LEN as Revision).or_default().push(change);
         }
     }
 
     /// Returns the restored store.
     pub fn finish(mut self) -> Store {
-        self.changes.sort_unstable_by_key(|(revision, order, ..)| (*revision, *order));
-        for (revision, order, key, value_len) in self.changes {
-            self.store.changes.push((revision, order), &key, value_len);
+        for mut changes in self.changes.into_values() {
+            changes.sort_unstable_by_key(|change| (change.revision, change.order));
+            for change in changes {
+                self.store.changes.push(change);
+            }
         }
         self.store
     }

@@ -1,12 +1,17 @@
 //! The state of the store, and its simple accessors.
 
 use crate::auth::{Auth, Secret};
-use crate::history::{Changes, DEFAULT_HISTORY_BYTES};
-use crate::versions::Versions;
+use crate::history::{Change, Changes, DEFAULT_HISTORY_BYTES};
+use crate::index::Index;
 use crate::{Bytes, LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Weak;
+
+/// The approximate memory for a lease, a user or a role, with the first node of its list.
+const LIST_BYTES: usize = 400;
+/// The approximate memory for a key in the list of its lease.
+const ATTACHED_KEY_BYTES: usize = 48;
 
 /// The store.
 #[derive(Clone, Debug)]
@@ -19,13 +24,11 @@ pub struct Store {
     /// before the gap and the first one after it. Earlier clusters may have used the revisions in
     /// between, which this store does not have.
     pub(crate) gaps: Vec<(Revision, Revision)>,
-    pub(crate) keys: BTreeMap<Bytes, Versions>,
-    /// The number of live keys. The map also contains deleted keys whose history is still visible.
-    pub(crate) count: u64,
-    /// The total size of all versions of all keys.
-    pub(crate) bytes: u64,
+    pub(crate) keys: Index,
     pub(crate) changes: Changes,
     pub(crate) leases: BTreeMap<LeaseId, LeaseState>,
+    /// The number of keys that are attached to leases.
+    pub(crate) attached_count: usize,
     /// State that the servers replicate for their own use. It has no revisions, and clients' reads
     /// do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
@@ -56,11 +59,10 @@ impl Store {
             revision: 1,
             compacted: 0,
             gaps: Vec::new(),
-            keys: BTreeMap::new(),
-            count: 0,
-            bytes: 0,
+            keys: Index::default(),
             changes: Changes::default(),
             leases: BTreeMap::new(),
+            attached_count: 0,
             metadata: BTreeMap::new(),
             auth: Auth::default(),
             readers: Vec::new(),
@@ -80,24 +82,34 @@ impl Store {
 
     /// Returns the number of keys.
     pub fn count(&self) -> u64 {
-        self.count
+        self.keys.live.len as u64
     }
 
-    /// Returns the size of the data in bytes: the keys, and all versions that have not been
-    /// compacted, with their metadata.
+    /// Returns an estimate of the store's memory in bytes, in constant time. It includes compacted
+    /// versions until they are [freed](Store::free_memory), so it can differ between servers.
     pub fn bytes(&self) -> u64 {
-        size_of::<Store>() as u64 + self.bytes
+        let list_count = self.leases.len() + self.auth.users.len() + self.auth.roles.len();
+        let other_bytes = size_of::<Store>()
+            + self.changes.list.len() * size_of::<Change>()
+            + list_count * LIST_BYTES
+            + self.attached_count * ATTACHED_KEY_BYTES;
+        self.keys.bytes + other_bytes as u64
     }
 
     /// Returns the current pairs in key order, starting at `from`.
     pub fn pairs(&self, from: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Bytes)> + '_ {
-        let entries = self.keys.range::<[u8], _>((from, Bound::Unbounded));
-        entries.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
+        let first = match from {
+            Bound::Included(key) => key.into(),
+            Bound::Excluded(key) => [key, &[0]].concat().into(),
+            Bound::Unbounded => Bytes::default(),
+        };
+        let entries = self.keys.live.iter_from(&first);
+        entries.filter_map(|(key, versions)| Some((key, versions.last().value?)))
     }
 
     /// Returns the current value of a key.
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
-        self.keys.get(key)?.last().value.as_ref()
+        self.keys.live.get(&key.into())?.1.last().value
     }
 
     /// Returns a value that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.

@@ -97,7 +97,8 @@ impl<'a> Changes<'a> {
     }
 
     fn merge(&mut self, mut other: Changes<'a>) {
-        self.written_keys.append(&mut other.written_keys);
+        // `append` would rebuild the whole set for every operation.
+        self.written_keys.extend(other.written_keys);
         self.deleted_ranges.append(&mut other.deleted_ranges);
     }
 }

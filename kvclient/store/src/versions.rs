@@ -1,7 +1,9 @@
 //! The versions of a key.
 
+use crate::record::{Record, VersionRef};
 use crate::{Bytes, LeaseId, Pair, Revision};
 use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
 
 /// The state of a key between two changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,11 +23,6 @@ pub struct Version {
 }
 
 impl Version {
-    /// Returns the size of this version in bytes, including the key.
-    pub(crate) fn bytes(&self, key: &Bytes) -> u64 {
-        (key.len() + self.value.as_deref().map_or(0, <[u8]>::len) + size_of::<Version>()) as u64
-    }
-
     /// Returns the pair, unless this version is a deletion.
     pub fn pair(&self, key: &Bytes) -> Option<Pair> {
         let Version { modified, created, version, lease, .. } = *self;
@@ -35,70 +32,76 @@ impl Version {
     }
 }
 
-/// The versions of a key; never empty.
+/// The versions of a key, oldest first; never empty.
 #[derive(Clone, Debug)]
-pub(crate) struct Versions {
-    /// Separate from `last`, because most keys have only one version and an empty `Vec` allocates
-    /// nothing.
-    older_versions: Vec<Version>,
-    last: Version,
+pub(crate) enum Versions {
+    One(Record),
+    #[allow(clippy::box_collection, reason = "most keys have one version, which takes less space")]
+    Many(Box<VecDeque<Record>>),
 }
 
 impl Versions {
-    pub(crate) fn new(first: Version) -> Versions {
-        Versions { older_versions: Vec::new(), last: first }
+    fn len(&self) -> usize {
+        if let Versions::Many(records) = self { records.len() } else { 1 }
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Version> {
-        self.older_versions.iter().chain([&self.last])
+    #[inline]
+    fn get(&self, index: usize) -> VersionRef<'_> {
+        match self {
+            Versions::One(record) => record.decode(),
+            Versions::Many(records) => records[index].decode(),
+        }
     }
 
-    /// Creates the list from versions in order; `None` if there are none.
-    pub(crate) fn from_vec(mut versions: Vec<Version>) -> Option<Versions> {
-        let last = versions.pop()?;
-        versions.shrink_to_fit();
-        Some(Versions { older_versions: versions, last })
+    #[inline]
+    pub(crate) fn last(&self) -> VersionRef<'_> {
+        self.get(self.len() - 1)
     }
 
-    pub(crate) fn last(&self) -> &Version {
-        &self.last
-    }
-
-    pub(crate) fn push(&mut self, next: Version) {
-        self.older_versions.push(std::mem::replace(&mut self.last, next));
+    pub(crate) fn push(&mut self, next: Record) {
+        match self {
+            Versions::One(first) => *self = Versions::Many(Box::new([first.clone(), next].into())),
+            Versions::Many(records) => records.push_back(next),
+        }
     }
 
     /// Returns the number of versions up to and including this revision.
     fn count_up_to(&self, revision: Revision) -> usize {
-        if self.last.modified <= revision {
-            return self.older_versions.len() + 1;
+        match self {
+            _ if self.last().modified <= revision => self.len(),
+            Versions::One(_) => 0,
+            Versions::Many(records) => {
+                records.partition_point(|record| record.decode().modified <= revision)
+            }
         }
-        self.older_versions.partition_point(|version| version.modified <= revision)
-    }
-
-    fn get(&self, index: usize) -> &Version {
-        self.older_versions.get(index).unwrap_or(&self.last)
     }
 
     /// Returns the version of the key at this revision.
-    pub(crate) fn at(&self, revision: Revision) -> Option<&Version> {
-        self.count_up_to(revision).checked_sub(1).map(|index| self.get(index))
+    #[inline]
+    pub(crate) fn at(&self, revision: Revision) -> Option<VersionRef<'_>> {
+        let last = Some(self.last()).filter(|last| last.modified <= revision);
+        last.or_else(|| Some(self.get(self.count_up_to(revision).checked_sub(1)?)))
     }
 
     /// Returns the version that one change created.
-    pub(crate) fn version_for_change(&self, revision: Revision, order: u32) -> Option<&Version> {
+    pub(crate) fn version_for_change(
+        &self,
+        revision: Revision,
+        order: u32,
+    ) -> Option<VersionRef<'_>> {
         let candidates = self.count_up_to(revision - 1)..self.count_up_to(revision);
         candidates.map(|index| self.get(index)).find(|version| version.order == order)
     }
 
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state
-    /// of the key at `floor`, and every later change.
+    /// of the key at `floor`, and every later change. Leaves out the first `skip` of them.
     pub(crate) fn visible_versions(
         &self,
         floor: Revision,
         until: Revision,
-    ) -> impl Iterator<Item = &Version> + use<'_> {
-        (self.count_obsolete(floor)..self.count_up_to(until)).map(|index| self.get(index))
+        skip: usize,
+    ) -> impl ExactSizeIterator<Item = VersionRef<'_>> {
+        (self.count_obsolete(floor) + skip..self.count_up_to(until)).map(|index| self.get(index))
     }
 
     /// Returns the number of versions that are not visible at or after `floor`. Every change at
@@ -112,26 +115,28 @@ impl Versions {
         }
     }
 
-    /// Removes the versions that are not visible at or after `floor` and calls `on_remove` for each
-    /// of them. Returns false if no version is left.
-    pub(crate) fn remove_obsolete(
-        &mut self,
-        floor: Revision,
-        mut on_remove: impl FnMut(&Version),
-    ) -> bool {
-        let obsolete_count = self.count_obsolete(floor);
-        if obsolete_count > self.older_versions.len() {
-            for version in self.all() {
-                on_remove(version);
+    /// Removes the versions up to `until` that are not visible at or after `floor`. Returns their
+    /// size, and whether the last version is among them, in which case the key must be removed.
+    pub(crate) fn remove_obsolete(&mut self, floor: Revision, until: Revision) -> (u64, bool) {
+        let mut bytes = 0;
+        loop {
+            // Unlike `count_obsolete`, this does not search a long history.
+            let first = self.get(0);
+            let is_obsolete = first.modified < floor
+                && first.modified <= until
+                && (first.value.is_none() || self.len() > 1 && self.get(1).modified <= floor);
+            match self {
+                _ if !is_obsolete => return (bytes, false),
+                Versions::One(record) => return (bytes + record.bytes(), true),
+                Versions::Many(records) => {
+                    bytes += records.pop_front().map_or(0, |record| record.bytes());
+                    if records.len() == 1 {
+                        *self = Versions::One(records[0].clone());
+                    } else if records.len() < records.capacity() / 4 {
+                        records.shrink_to_fit();
+                    }
+                }
             }
-            return false;
         }
-        for version in self.older_versions.drain(..obsolete_count) {
-            on_remove(&version);
-        }
-        if self.older_versions.is_empty() {
-            self.older_versions = Vec::new();
-        }
-        true
     }
 }

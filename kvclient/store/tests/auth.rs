@@ -2,7 +2,8 @@
 
 use fastrand::Rng;
 use kv_store::auth::{Access, AuthChange, Caller, Permission, ROOT, Secret};
-use kv_store::{Bytes, Command, Keys, Requirement, Store};
+use kv_store::{Bytes, Command, Keys, Operation, Put, Requirement, Store};
+use std::collections::BTreeSet;
 
 /// Returns all keys of up to this length from a small alphabet.
 fn all_keys(length: usize) -> Vec<Bytes> {
@@ -19,7 +20,7 @@ fn all_keys(length: usize) -> Vec<Bytes> {
 #[test]
 fn range_is_allowed_iff_all_its_keys_are_allowed() {
     let bounds = all_keys(2);
-    let keys = all_keys(4);
+    let keys: BTreeSet<Bytes> = all_keys(4).into_iter().collect();
     let rng = &mut Rng::with_seed(1);
     let mut random_permission = || loop {
         let [from, to] = [(); 2].map(|()| bounds[rng.usize(..bounds.len())].clone());
@@ -48,7 +49,7 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
             change(AuthChange::GrantRole { user: "ann".to_owned(), role: number.to_string() });
         }
         change(AuthChange::Enable { token_key: Secret::default() });
-        for requested in [(); 20].map(|()| random_permission()) {
+        for (lease, requested) in (1..).zip([(); 20].map(|()| random_permission())) {
             let is_covered = |key: &Bytes, excluded| {
                 permissions.iter().any(|permission| {
                     permission.access != excluded && permission.keys.contains(key)
@@ -61,6 +62,14 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
             let result =
                 store.authorize(&ann, Requirement::Keys(requested.access, &requested.keys));
             assert_eq!(result.is_ok(), expected, "{requested:?} with {permissions:?}");
+            store.execute(&Command::grant(lease, 1)).expect("the lease is new");
+            for key in keys.iter().filter(|key| requested.keys.contains(key)).cloned() {
+                let put =
+                    Put { value: Some(key.clone()), key, lease: Some(lease), previous: false };
+                store.execute(&Command::Do(Operation::Put(put))).expect("the put is valid");
+            }
+            let result = store.authorize(&ann, Requirement::Leases(requested.access, &[lease]));
+            assert_eq!(result.is_ok(), expected, "a lease on {requested:?} with {permissions:?}");
             allowed_count += usize::from(expected);
         }
     }

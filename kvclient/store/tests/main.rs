@@ -2,6 +2,7 @@
 //! map for each revision.
 
 mod auth;
+mod growth;
 mod model;
 mod random;
 mod rules;

@@ -42,7 +42,7 @@ pub(crate) fn next_part(
 }
 
 /// Restores a copy of a store from its snapshot.
-fn copy_via_snapshot(store: &mut Store) -> Store {
+pub(crate) fn copy_via_snapshot(store: &mut Store) -> Store {
     let mut snapshot = store.snapshot();
     let mut builder = StoreBuilder::new(snapshot.head.clone(), DEFAULT_HISTORY_BYTES);
     while let Some(keys) = next_part(&mut snapshot, store, 1_000) {

@@ -271,6 +271,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     if let Some(size) = settings.size {
         host.spawn(Box::pin(members.clone().replace_absent_members(size)));
     }
+    host.spawn(Box::pin(router.clone().free_memory()));
     if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
         host.spawn(Box::pin(router.clone().enforce_retention(settings.clone())));
     }

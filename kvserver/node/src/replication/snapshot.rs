@@ -8,11 +8,12 @@ use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
 use kv_store::auth::{Auth, Secret};
 use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
-use labrpc::{decode, encode};
+use labrpc::encode;
 use raft::core::Snap;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
+use std::io::{self, BufWriter, Read, Write};
 
 /// The approximate size of the keys and values in one part.
 const PART_BYTES: usize = 1 << 18;
@@ -42,6 +43,10 @@ enum Content {
     /// Users and roles, and the sessions of each user. Omitted if there have never been any.
     Auth(Auth, BTreeMap<String, Sessions>),
 }
+
+/// The encoded variant [`Content::Keys`]. All versions of a key are in one part, which can be as
+/// large as the history, so these parts are encoded and decoded one version at a time.
+const KEYS_TAG: u8 = 1;
 
 /// A snapshot that is being written. While it exists, the store retains the versions that it needs.
 pub struct SnapshotParts {
@@ -112,25 +117,75 @@ impl Part {
         if matches!(content, Content::Head(..)) {
             out.write_all(MAGIC)?;
         }
-        let bytes = encode(content);
-        out.write_all(&(bytes.len() as u64).to_le_bytes())?;
-        out.write_all(&bytes)
-    }
+        let length = postcard::experimental::serialized_size(content).map_err(io::Error::other)?;
+        out.write_all(&(length as u64).to_le_bytes())?;
+        let Content::Keys(keys) = content else { return out.write_all(&encode(content)) };
 
-    /// Reads the next part; `None` at the end.
-    fn read(reader: &mut impl Read) -> io::Result<Option<Content>> {
+        let mut out = BufWriter::with_capacity(PART_BYTES, out);
+        out.write_all(&encode(&(KEYS_TAG, keys.len())))?;
+        for KeyHistory { key, versions } in keys {
+            out.write_all(&encode(&(key, versions.len())))?;
+            for version in versions {
+                out.write_all(&encode(version))?;
+            }
+        }
+        out.flush()
+    }
+}
+
+/// Decodes one part piece by piece.
+struct PartReader<R> {
+    reader: io::Take<R>,
+    buffer: Vec<u8>,
+    position: usize,
+}
+
+impl<R: Read> PartReader<R> {
+    /// Starts reading the next part; `None` at the end.
+    fn open(mut reader: R) -> io::Result<Option<Self>> {
         let mut length = [0; 8];
         // The stream may end only between two parts.
         if reader.read(&mut length[..1])? == 0 {
             return Ok(None);
         }
         reader.read_exact(&mut length[1..])?;
-        let mut bytes = Vec::new();
-        let length = u64::from_le_bytes(length);
-        if reader.take(length).read_to_end(&mut bytes)? as u64 != length {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot is truncated"));
+        let reader = reader.take(u64::from_le_bytes(length));
+        let mut part = PartReader { reader, buffer: Vec::new(), position: 0 };
+        part.read_more()?;
+        Ok(Some(part))
+    }
+
+    fn read_more(&mut self) -> io::Result<()> {
+        self.buffer.drain(..std::mem::take(&mut self.position));
+        let limit = self.buffer.len().max(PART_BYTES) as u64;
+        match self.reader.by_ref().take(limit).read_to_end(&mut self.buffer)? {
+            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot is truncated")),
+            _ => Ok(()),
         }
-        decode(&bytes).map(Some).map_err(io::Error::other)
+    }
+
+    fn decode<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        loop {
+            match postcard::take_from_bytes(&self.buffer[self.position..]) {
+                Ok((value, rest)) => {
+                    self.position = self.buffer.len() - rest.len();
+                    return Ok(value);
+                }
+                Err(postcard::Error::DeserializeUnexpectedEnd) => self.read_more()?,
+                Err(error) => return Err(io::Error::other(format!("invalid snapshot: {error}"))),
+            }
+        }
+    }
+
+    fn decode_keys(&mut self, builder: &mut StoreBuilder) -> io::Result<()> {
+        let (_tag, key_count): (u8, usize) = self.decode()?;
+        for _ in 0..key_count {
+            let (key, version_count): (Bytes, usize) = self.decode()?;
+            for _ in 0..version_count {
+                builder.add_version(&key, self.decode()?);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -164,13 +219,18 @@ pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
     let format_error = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
     reader.read_exact(&mut first_bytes).map_err(|_| format_error())?;
-    let first = if is_store_snapshot(&first_bytes) { Part::read(&mut reader)? } else { None };
+    let first = if is_store_snapshot(&first_bytes) { PartReader::open(&mut reader)? } else { None };
+    let first = first.map(|mut part| part.decode()).transpose()?;
     let Some(Content::Head(executed, sessions, head)) = first else { return Err(format_error()) };
 
     let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
-    while let Some(part) = Part::read(&mut reader)? {
-        match part {
+    while let Some(mut part) = PartReader::open(&mut reader)? {
+        if part.buffer[0] == KEYS_TAG {
+            part.decode_keys(&mut builder)?;
+            continue;
+        }
+        match part.decode()? {
             Content::Keys(keys) => builder.add(keys),
             Content::Metadata(metadata) => builder.set_metadata(metadata),
             Content::Auth(auth, sessions) => {

@@ -105,13 +105,16 @@ pub struct StoreMachine {
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
     /// The leases that were granted or revoked since their timers were last updated.
     pub(crate) changed_leases: Vec<LeaseId>,
+    /// The store that a snapshot has replaced. Dropping it would block the server's thread.
+    pub(crate) replaced_store: Option<Box<Store>>,
 }
 
 impl StoreMachine {
     /// Replaces the machine with one restored from a snapshot. Watchers then read the events that
     /// they missed.
     pub fn replace_with(&mut self, restored: StoreMachine) {
-        *self = restored;
+        let replaced = std::mem::replace(self, restored);
+        self.replaced_store = Some(Box::new(replaced.store));
     }
 
     /// Executes an entry that was proposed in `term`.

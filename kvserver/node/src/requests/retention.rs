@@ -1,12 +1,14 @@
-//! Compacts old revisions automatically, by their age or their number.
+//! Compacts old revisions automatically, by their age or their number, and frees their memory.
 //!
 //! The store has no clock, so every server notes which revision was current when. After a restart,
 //! it counts all revisions as new, which keeps them longer but never shorter.
 
 use crate::requests::router::Router;
+use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
 use kv_store::auth::Caller;
 use kv_store::{Command, Revision};
+use labrpc::system::run_blocking;
 use raft::core::Role;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -16,6 +18,8 @@ use std::time::Duration;
 /// interval.
 const STEPS_PER_AGE: u32 = 10;
 const INTERVAL: Duration = Duration::from_secs(1);
+/// How many changes are freed before other tasks can run; about a millisecond of work.
+const CHANGES_PER_STEP: usize = 1_000;
 
 /// The revisions that were current at earlier times.
 #[derive(Default)]
@@ -40,6 +44,21 @@ impl Timeline {
 }
 
 impl Router {
+    /// Frees the memory of compacted revisions and replaced stores, even if no commands arrive.
+    pub(crate) async fn free_memory(self: Rc<Self>) {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let Ok(StoreServer { replica, .. }) = self.store() else { continue };
+            if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
+                // Fails only during shutdown.
+                let _ = run_blocking(move || drop(store)).await;
+            }
+            while replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP)) {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
     /// Compacts the revisions that exceed one of the configured limits, while this server is the
     /// leader.
     pub(crate) async fn enforce_retention(self: Rc<Self>, settings: Rc<Settings>) {

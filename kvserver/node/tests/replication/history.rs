@@ -2,7 +2,7 @@
 //! clients' results must be consistent with it.
 
 use crate::cluster::{Cluster, simulate};
-use kv_node::replication::{Entry, EntryResult, RequestError};
+use kv_node::replication::{Entry, EntryResult, Log, RequestError, StoreMachine, load, save};
 use kv_store::*;
 use labrpc::encode;
 use labrpc_sim::Link;
@@ -200,4 +200,19 @@ fn results_are_consistent_with_the_log() {
         answered > 8 * unanswered && unanswered > 0,
         "{answered} operations got a response, {unanswered} got none"
     );
+}
+
+#[test]
+fn a_snapshot_part_may_be_larger_than_the_buffer_that_reads_it() {
+    let mut log = Log::<StoreMachine>::default();
+    for length in [10, 700_000, 0, 200_000, 200_000] {
+        let value = Some(vec![7; length].into());
+        let put = Put { key: "k".into(), value, lease: Some(0), previous: false };
+        log.machine.store.execute(&Command::Do(Operation::Put(put))).expect("the put is valid");
+    }
+    let mut bytes = Vec::new();
+    save(&mut log, &mut bytes).expect("writing to memory succeeds");
+    let events = |log: Log<StoreMachine>| log.machine.store.events(&Keys::all(), 4, 10);
+    assert!(events(load(&bytes[..]).expect("the snapshot is valid")) == events(log));
+    assert!(load(&bytes[..bytes.len() - 1]).is_err());
 }

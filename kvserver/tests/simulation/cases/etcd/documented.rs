@@ -280,4 +280,15 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         "{} bytes, but {empty_size} at the start",
         fetch_size().await
     );
+
+    // No write follows this compaction, and the value was written before the previous one.
+    put("Yw==", 300_000).await;
+    let compact = async |revision| {
+        let request = value!({"revision": revision});
+        servers.json(1, "kv/compaction", &request).await.expect("the revision is available");
+    };
+    compact(put("Yg==", 3).await).await;
+    compact(put("Yw==", 3).await).await;
+    sleep(Duration::from_secs(2)).await;
+    assert!(fetch_size().await < empty_size + 1_000, "the replaced value is still in memory");
 }

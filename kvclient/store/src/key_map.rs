@@ -1,0 +1,89 @@
+//! A sorted map that needs little memory in addition to its entries.
+//!
+//! Decision: the entries are in short sorted vectors, which grow in small steps. Rejected: a plain
+//! `BTreeMap`, whose nodes stay half empty if keys are inserted in order.
+
+use crate::Bytes;
+use crate::versions::Versions;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+const MAX_CHUNK_LEN: usize = 64;
+const GROWTH_STEP: usize = 4;
+
+type Entry = (Bytes, Versions);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeyMap {
+    /// Non-empty chunks, each under a lower bound of its keys.
+    chunks: BTreeMap<Bytes, Vec<Entry>>,
+    pub(crate) len: usize,
+}
+
+fn search(chunk: &[Entry], key: &Bytes) -> Result<usize, usize> {
+    chunk.binary_search_by(|(other, _)| other.cmp(key))
+}
+
+impl KeyMap {
+    pub(crate) fn get(&self, key: &Bytes) -> Option<&Entry> {
+        let (_, chunk) = self.chunks.range::<Bytes, _>(..=key).next_back()?;
+        Some(&chunk[search(chunk, key).ok()?])
+    }
+
+    pub(crate) fn get_mut(&mut self, key: &Bytes) -> Option<(&Bytes, &mut Versions)> {
+        let (_, chunk) = self.chunks.range_mut::<Bytes, _>(..=key).next_back()?;
+        let index = search(chunk, key).ok()?;
+        let (key, value) = &mut chunk[index];
+        Some((key, value))
+    }
+
+    /// Returns the entries at and after this key, in order.
+    pub(crate) fn iter_from(&self, key: &Bytes) -> impl Iterator<Item = &Entry> + use<'_> {
+        let first = self.chunks.range::<Bytes, _>(..=key).next_back();
+        let first = first.map_or(&[][..], |(_, chunk)| {
+            &chunk[search(chunk, key).unwrap_or_else(|index| index)..]
+        });
+        let later = self.chunks.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded));
+        first.iter().chain(later.flat_map(|(_, chunk)| chunk))
+    }
+
+    /// Inserts a key that is not in the map.
+    pub(crate) fn insert(&mut self, key: Bytes, value: Versions) {
+        let chunk = match self.chunks.range_mut::<Bytes, _>(..=&key).next_back() {
+            Some((_, chunk)) => chunk,
+            None => self.chunks.entry(Bytes::default()).or_default(),
+        };
+        let Err(index) = search(chunk, &key) else { panic!("a key is in the store twice") };
+        if chunk.len() == chunk.capacity() {
+            chunk.reserve_exact(GROWTH_STEP);
+        }
+        chunk.insert(index, (key, value));
+        self.len += 1;
+
+        if chunk.len() == MAX_CHUNK_LEN {
+            let upper = chunk.split_off(MAX_CHUNK_LEN / 2);
+            shrink(chunk);
+            self.chunks.insert(upper[0].0.clone(), upper);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: &Bytes) -> Option<Entry> {
+        let (bound, chunk) = self.chunks.range_mut::<Bytes, _>(..=key).next_back()?;
+        let entry = chunk.remove(search(chunk, key).ok()?);
+        self.len -= 1;
+        if chunk.is_empty() {
+            let bound = bound.clone();
+            self.chunks.remove(&bound);
+        } else if chunk.len() < chunk.capacity() / 2 {
+            shrink(chunk);
+        }
+        Some(entry)
+    }
+}
+
+/// Moves the entries, because `shrink_to_fit` lets the allocator keep the larger block.
+fn shrink(chunk: &mut Vec<Entry>) {
+    let mut smaller = Vec::with_capacity(chunk.len());
+    smaller.append(chunk);
+    *chunk = smaller;
+}
