@@ -4,6 +4,7 @@
 //! exists. A transaction needs the permissions for both of its branches.
 
 use crate::auth::{Access, Auth, AuthError, Caller, ROOT, User};
+use crate::store::LeaseState;
 use crate::{Bytes, Command, Keys, LeaseId, Operation, Store};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -134,7 +135,25 @@ impl Rights<'_> {
     }
 
     fn covers_lease(&self, access: Access, lease: LeaseId) -> bool {
-        self.store.keys_of(lease).into_iter().flatten().all(|key| self.covers_key(access, key))
+        if access == Access::ReadWrite {
+            return self.covers_lease(Access::Read, lease)
+                && self.covers_lease(Access::Write, lease);
+        }
+        let Some(LeaseState { keys, .. }) = self.store.leases.get(&lease) else { return true };
+        // Every put with a lease gets here, so skip all keys that are in the same range.
+        let mut next = keys.first();
+        while let Some(key) = next {
+            let Some(end) = self.end_of_range(access, key) else { return false };
+            next = end.and_then(|end| keys.range::<Bytes, _>(end..).next());
+        }
+        true
+    }
+
+    /// Returns the end of the granted range that has this key, or `None` if no range has it.
+    fn end_of_range(&self, access: Access, key: &Bytes) -> Option<Option<&Bytes>> {
+        let ranges = &self.grants[usize::from(access == Access::Write)];
+        let (_, end) = ranges[..ranges.partition_point(|(start, _)| start <= key)].last()?;
+        end.as_ref().is_none_or(|end| key < end).then_some(end.as_ref())
     }
 
     fn covers_key(&self, access: Access, key: &Bytes) -> bool {
@@ -147,11 +166,8 @@ impl Rights<'_> {
         if access == Access::ReadWrite {
             return self.covers(Access::Read, keys) && self.covers(Access::Write, keys);
         }
-        let ranges = &self.grants[usize::from(access == Access::Write)];
-        let earlier = &ranges[..ranges.partition_point(|(start, _)| start <= keys.first())];
-        earlier.last().is_some_and(|(_, end)| {
-            end.as_ref().is_none_or(|end| keys.first() < end && !keys.contains(end))
-        })
+        let end = self.end_of_range(access, keys.first());
+        end.is_some_and(|end| end.is_none_or(|end| !keys.contains(end)))
     }
 }
 
