@@ -5,8 +5,8 @@ use crate::versions::{Version, Versions};
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 use std::collections::BTreeMap;
 
-/// The maximum size of the values in one batch of events. The last revision of a batch may exceed
-/// it.
+/// The maximum size of the keys and values in one batch of events. The last revision of a batch may
+/// exceed it.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
 /// How many compacted changes each command removes from memory, plus two for each change it makes.
@@ -149,6 +149,17 @@ impl Store {
         from: Revision,
         limit: usize,
     ) -> Result<(Vec<Event>, Revision), CommandError> {
+        let mut scan = self.scan_events(from, limit)?;
+        scan.step(self, keys, usize::MAX);
+        Ok((scan.events, scan.next))
+    }
+
+    /// Like [`events`](Self::events), but in steps, which may end within a revision. Take a
+    /// [`Hold`](crate::Hold) before the store changes.
+    ///
+    /// # Errors
+    /// Returns an error if the revision has been compacted.
+    pub fn scan_events(&self, from: Revision, limit: usize) -> Result<EventScan, CommandError> {
         if from < self.compacted {
             return Err(CommandError::Compacted(self.compacted));
         }
@@ -157,28 +168,52 @@ impl Store {
         if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
             return Err(CommandError::Compacted(first));
         }
-        let first = self.changes.position_of(from);
-        let mut events = Vec::new();
-        let mut scanned_count = 0;
-        let mut bytes = 0;
-        let mut last = None;
-        for change in self.changes.list.range(first..) {
-            if (scanned_count >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision)
-            {
-                return Ok((events, change.revision));
+        let compacted = self.compacted;
+        Ok(EventScan { events: Vec::new(), next: from, offset: 0, limit, bytes: 0, compacted })
+    }
+}
+
+/// A batch of events that is being collected.
+#[derive(Debug)]
+pub struct EventScan {
+    /// The events found so far.
+    pub events: Vec<Event>,
+    /// The first revision that has not been scanned completely.
+    pub next: Revision,
+    /// The number of changes scanned in that revision.
+    offset: usize,
+    /// The number of changes left to scan.
+    limit: usize,
+    bytes: usize,
+    compacted: Revision,
+}
+
+impl EventScan {
+    /// Scans up to `budget` changes. Returns true once the batch is complete.
+    pub fn step(&mut self, store: &Store, keys: &Keys, budget: usize) -> bool {
+        let first = store.changes.position_of(self.next) + self.offset;
+        for (scanned_count, change) in store.changes.list.range(first..).enumerate() {
+            if change.revision != self.next {
+                (self.next, self.offset) = (change.revision, 0);
             }
-            (scanned_count, last) = (scanned_count + 1, Some(change.revision));
+            let is_complete =
+                self.offset == 0 && (self.limit == 0 || self.bytes >= MAX_EVENT_BYTES);
+            if is_complete || scanned_count == budget {
+                return is_complete;
+            }
+            (self.offset, self.limit) = (self.offset + 1, self.limit.saturating_sub(1));
             if !keys.contains(&change.key) {
                 continue;
             }
             // The state before the compacted revision is no longer available.
             let has_old = change.revision > self.compacted;
-            let versions = self.keys.get(&change.key);
+            let versions = store.keys.get(&change.key);
             let event = versions.and_then(|versions| event(change, versions, has_old));
-            bytes += event.as_ref().map_or(0, Event::value_bytes);
-            events.extend(event);
+            self.bytes += change.key.len() + event.as_ref().map_or(0, Event::value_bytes);
+            self.events.extend(event);
         }
-        Ok((events, from.max(self.revision + 1)))
+        self.next = self.next.max(store.revision + 1);
+        true
     }
 }
 

@@ -30,6 +30,7 @@ mod history;
 mod keys;
 mod read;
 mod request;
+mod scan;
 mod snapshot;
 mod store;
 mod validate;
@@ -41,12 +42,14 @@ pub use answer::CommandError as Refusal; // the released name
 pub use answer::{Answer, CommandError, Done, Event, Pair, ReadResult};
 pub use authorize::Requirement;
 pub use bytes::Bytes;
+pub use changes::EventScan;
 pub use history::DEFAULT_HISTORY_BYTES;
 pub use keys::Keys;
 pub use request::{
     Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision,
     Txn,
 };
+pub use scan::{Hold, Scan};
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;
 pub use validate::MAX_OPERATIONS;

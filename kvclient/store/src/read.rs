@@ -5,6 +5,8 @@ use crate::{
     Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult,
     Relation, Revision, Store,
 };
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 impl Store {
@@ -92,53 +94,14 @@ impl Store {
     /// Executes a read. During a command, this includes the command's own writes.
     pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
         let revision = read.revision.unwrap_or(Revision::MAX);
-        let limit =
-            read.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-        let bounds = [read.modified, read.created];
-        let is_in_key_order = read.order.is_none() && bounds == [(None, None); 2];
-        let mut result = ReadResult::default();
-        let mut match_count = 0;
+        let mut collector = Collector::default();
         for (key, versions) in self.in_range(&read.keys) {
-            let Some(version) = versions.at(revision).filter(|version| version.value.is_some())
-            else {
-                continue;
-            };
-            result.count += 1;
-            let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>),
-                                revision: Revision| {
-                min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
-            };
-            if read.only_count
-                || !is_in_bounds(read.modified, version.modified)
-                || !is_in_bounds(read.created, version.created)
-            {
-                continue;
-            }
-            match_count += 1;
-            if !is_in_key_order || result.pairs.len() < limit {
-                result.pairs.extend(version.pair(key));
+            if let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) {
+                collector.add(read, key, version);
             }
         }
-        if let Some((field, is_descending)) = read.order {
-            result.pairs.sort_by(|a, b| {
-                let ordering = match field {
-                    Field::Key => a.key.cmp(&b.key),
-                    Field::Version => a.version.cmp(&b.version),
-                    Field::Created => a.created.cmp(&b.created),
-                    Field::Modified => a.modified.cmp(&b.modified),
-                    Field::Value => a.value.cmp(&b.value),
-                };
-                if is_descending { ordering.reverse() } else { ordering }
-            });
-        }
-        result.pairs.truncate(limit);
-        result.more = match_count > result.pairs.len();
-        if read.without_values {
-            for pair in &mut result.pairs {
-                pair.value = Bytes::default();
-            }
-        }
-        result
+        collector.move_sorted(usize::MAX);
+        collector.result
     }
 
     /// Whether a condition holds.
@@ -146,15 +109,79 @@ impl Store {
         let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
         let mut existing = versions.filter(|last| last.value.is_some()).peekable();
         if existing.peek().is_none() {
-            let missing_version =
-                Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
-            return satisfies(compare, &missing_version);
+            return satisfies(compare, &MISSING);
         }
         existing.all(|version| satisfies(compare, version))
     }
 }
 
-fn satisfies(compare: &Compare, current: &Version) -> bool {
+/// The result of a read that is in progress. It never holds more pairs than the read returns.
+#[derive(Debug, Default)]
+pub(crate) struct Collector {
+    pub(crate) result: ReadResult,
+    /// The pairs of a sorted read, by rank and then in key order.
+    pub(crate) sorted: BTreeMap<(Rank, u64), Pair>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    Ascending((i64, Bytes)),
+    Descending(Reverse<(i64, Bytes)>),
+}
+
+impl Collector {
+    /// Adds the next existing key in the read's range.
+    pub(crate) fn add(&mut self, read: &Read, key: &Bytes, version: &Version) {
+        let Collector { result, sorted } = self;
+        result.count += 1;
+        let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>), revision| {
+            min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
+        };
+        if read.only_count
+            || !is_in_bounds(read.modified, version.modified)
+            || !is_in_bounds(read.created, version.created)
+        {
+            return;
+        }
+
+        result.more = read.limit == Some((result.pairs.len() + sorted.len()) as u64);
+        let pair = || {
+            let pair = version.pair(key).unwrap_or_default();
+            if read.without_values { Pair { value: Bytes::default(), ..pair } } else { pair }
+        };
+        let Some((field, is_descending)) = read.order else {
+            return result.pairs.extend((!result.more).then(pair));
+        };
+        let rank = match field {
+            Field::Key => (0, key.clone()),
+            Field::Version => (version.version, Bytes::default()),
+            Field::Created => (version.created, Bytes::default()),
+            Field::Modified => (version.modified, Bytes::default()),
+            Field::Value => (0, version.value.clone().unwrap_or_default()),
+        };
+        let rank =
+            if is_descending { Rank::Descending(Reverse(rank)) } else { Rank::Ascending(rank) };
+        sorted.insert((rank, result.count), pair());
+        if result.more {
+            sorted.pop_last();
+        }
+    }
+
+    /// Moves up to `limit` sorted pairs to the result, after all keys have been added. Returns how
+    /// many it moved.
+    pub(crate) fn move_sorted(&mut self, limit: usize) -> usize {
+        let count = limit.min(self.sorted.len());
+        let pairs = (0..count).filter_map(|_| self.sorted.pop_first());
+        self.result.pairs.extend(pairs.map(|(_, pair)| pair));
+        count
+    }
+}
+
+/// What a condition is compared with if none of its keys exists.
+pub(crate) const MISSING: Version =
+    Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
+
+pub(crate) fn satisfies(compare: &Compare, current: &Version) -> bool {
     let ordering = match (&compare.to, &current.value) {
         (Operand::Version(version), _) => current.version.cmp(version),
         (Operand::Created(revision), _) => current.created.cmp(revision),

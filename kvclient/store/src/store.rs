@@ -137,6 +137,11 @@ impl Store {
         self.leases.iter().map(|(id, lease)| (*id, lease.ttl_seconds))
     }
 
+    /// Returns the number of leases.
+    pub fn lease_count(&self) -> usize {
+        self.leases.len()
+    }
+
     /// Returns a lease's time to live in seconds, or `None` if the lease does not exist.
     pub fn lease_ttl(&self, lease: LeaseId) -> Option<i64> {
         self.leases.get(&lease).map(|lease| lease.ttl_seconds)

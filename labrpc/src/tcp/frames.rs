@@ -107,6 +107,7 @@ impl Frames {
         if self.output.is_empty() {
             std::mem::swap(&mut self.output, frames);
         } else {
+            self.output.drain(..std::mem::take(&mut self.written));
             self.output.append(frames);
         }
     }

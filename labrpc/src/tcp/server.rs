@@ -23,7 +23,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::Duration;
 use tarpc::ServerError;
 use tarpc::server::Serve;
@@ -33,6 +33,11 @@ use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The longest time that a [delayed reply](crate::allow_delayed_reply) waits for another one.
 const MAX_REPLY_DELAY: Duration = Duration::from_millis(5);
+/// A connection's handlers pause while more than this many bytes of its replies are unwritten.
+const MAX_UNWRITTEN_BYTES: usize = 1 << 20;
+/// How long handlers may be paused before their peer is disconnected. They may hold resources that
+/// other connections need.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// A bound socket. Peers can already connect, but they wait until [`serve`] is called.
 #[derive(Debug)]
@@ -262,44 +267,54 @@ where
     // Not cancelled when the replies are sent early, so that most delayed replies need no timer of
     // their own.
     let mut delay: Option<Pin<Box<Sleep>>> = None;
+    let mut pause: Option<Pin<Box<Sleep>>> = None;
+    let max_unwritten = max_frame_bytes.min(MAX_UNWRITTEN_BYTES);
     let result = poll_fn(|cx| {
-        loop {
-            // Backpressure: stop serving a peer that is not reading its replies.
-            while frames.unwritten() <= max_frame_bytes {
-                match frames.poll_message(cx) {
-                    Poll::Ready(Ok(ToServer::Call { id, message })) => {
-                        handlers.push(handle(handler.clone(), id, message));
-                    }
-                    Poll::Ready(Ok(ToServer::Cancel { .. })) => {}
-                    Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                    Poll::Pending => break,
+        // Backpressure: stop serving a peer that is not reading its replies.
+        while frames.unwritten() <= max_unwritten {
+            match frames.poll_message(cx) {
+                Poll::Ready(Ok(ToServer::Call { id, message })) => {
+                    handlers.push(handle(handler.clone(), id, message));
                 }
-            }
-            let mut is_due = false;
-            while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
-                is_due |= !matches!(response, Ok((_, true)));
-                codec::encode_reply(
-                    id,
-                    response.map(|(packet, _)| packet),
-                    max_frame_bytes,
-                    &mut replies,
-                );
-            }
-            if !is_due && !replies.is_empty() {
-                delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
-            }
-            is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
-            let is_blocked = frames.unwritten() > max_frame_bytes;
-            if is_due {
-                frames.enqueue(&mut replies);
-            }
-            match frames.poll_flush_frames(cx) {
+                Poll::Ready(Ok(ToServer::Cancel { .. })) => {}
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                // There is capacity for requests again.
-                Poll::Ready(Ok(())) if is_blocked => {}
-                _ => return Poll::Pending,
+                Poll::Pending => break,
             }
         }
+        let mut is_due = false;
+        while frames.unwritten() + replies.len() <= max_unwritten
+            && let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx)
+        {
+            is_due |= !matches!(response, Ok((_, true)));
+            codec::encode_reply(
+                id,
+                response.map(|(packet, _)| packet),
+                max_frame_bytes,
+                &mut replies,
+            );
+        }
+        if !is_due && !replies.is_empty() {
+            delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
+        }
+        is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
+        let is_blocked = frames.unwritten() + replies.len() > max_unwritten;
+        if is_due || is_blocked {
+            frames.enqueue(&mut replies);
+        }
+        if let Poll::Ready(Err(error)) = frames.poll_flush_frames(cx) {
+            return Poll::Ready(Err(error));
+        }
+        if frames.unwritten() <= max_unwritten {
+            pause = None;
+            if is_blocked {
+                // There is capacity again, but other tasks get their turn first.
+                cx.waker().wake_by_ref();
+            }
+        } else if !handlers.is_empty() {
+            ready!(pause.get_or_insert_with(|| Box::pin(sleep(MAX_PAUSE))).as_mut().poll(cx));
+            return Poll::Ready(Err(ErrorKind::TimedOut.into()));
+        }
+        Poll::Pending
     });
     let result = result.await;
     drop(frames);

@@ -7,8 +7,8 @@ use kv_store::Store;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use raftlab_types::{Role, Server};
 use std::time::Duration;
@@ -16,18 +16,51 @@ use std::time::Duration;
 type Labels = Vec<(&'static str, String)>;
 
 /// The counters that only etcd's metrics need.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct EtcdMetrics {
     /// The traffic of etcd clients.
     pub clients: Traffic,
     /// Writes that found no leader, or whose outcome is unknown.
     pub proposals_failed: Counter,
+    /// Open watches, of all protocols.
+    pub watchers: Gauge,
+    /// etcd watches that are catching up, or waiting for their client.
+    pub slow_watchers: Gauge,
+    /// Open etcd watch streams.
+    pub watch_streams: Gauge,
+    /// Events sent to watchers.
+    pub events: Counter,
+    /// Leases in the store.
+    pub leases: Gauge,
+    /// Leases that this server's clients have renewed.
+    pub leases_renewed: Counter,
+    leases_granted: Counter,
+    leases_revoked: Counter,
+    leases_expired: Counter,
     calls_started: Family<Labels, Counter>,
     calls_handled: Family<Labels, Counter>,
     peer_sent: Family<Labels, Counter>,
     peer_received: Family<Labels, Counter>,
     peer_failures: Family<Labels, Counter>,
-    round_trips: Family<Labels, Histogram, fn() -> Histogram>,
+    round_trips: RoundTrips,
+}
+
+/// Adds to a gauge until it is dropped.
+#[derive(Debug)]
+pub struct Counted(Gauge, i64);
+
+impl Counted {
+    /// Adds `count` to the gauge.
+    pub fn new(gauge: &Gauge, count: usize) -> Counted {
+        gauge.inc_by(count as i64);
+        Counted(gauge.clone(), count as i64)
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.dec_by(self.1);
+    }
 }
 
 /// The bytes that a group of connections has transferred.
@@ -67,20 +100,12 @@ fn member_labels(label: &'static str, server: Server) -> Labels {
     vec![(label, format!("{:x}", server.0))]
 }
 
-impl Default for EtcdMetrics {
+#[derive(Debug)]
+struct RoundTrips(Family<Labels, Histogram, fn() -> Histogram>);
+
+impl Default for RoundTrips {
     fn default() -> Self {
-        EtcdMetrics {
-            clients: Traffic::default(),
-            proposals_failed: Counter::default(),
-            calls_started: Family::default(),
-            calls_handled: Family::default(),
-            peer_sent: Family::default(),
-            peer_received: Family::default(),
-            peer_failures: Family::default(),
-            round_trips: Family::new_with_constructor(|| {
-                Histogram::new(exponential_buckets(0.000_1, 2.0, 16))
-            }),
-        }
+        RoundTrips(Family::new_with_constructor(super::latency_histogram))
     }
 }
 
@@ -110,8 +135,20 @@ impl EtcdMetrics {
         self.peer_failures.get_or_create(&member_labels("To", server)).inc();
     }
 
+    /// Records how a command changed the number of leases. As in etcd, only the leader counts an
+    /// expiry, and all servers count it as a revocation.
+    pub fn record_leases(&self, before: usize, after: usize, is_own_expiry: bool) {
+        if after > before {
+            self.leases_granted.inc();
+        } else if after < before {
+            self.leases_revoked.inc();
+            self.leases_expired.inc_by(is_own_expiry.into());
+        }
+    }
+
     pub(super) fn record_round_trip(&self, server: Server, duration: Duration) {
         self.round_trips
+            .0
             .get_or_create(&member_labels("To", server))
             .observe(duration.as_secs_f64());
     }
@@ -183,7 +220,23 @@ impl EtcdMetrics {
                 ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)),
             );
         }
+        for (name, help, gauge) in [
+            ("watcher", "Open watches, of all protocols", &self.watchers),
+            ("slow_watcher", "etcd watches that are behind the store", &self.slow_watchers),
+            ("watch_stream", "Open etcd watch streams", &self.watch_streams),
+        ] {
+            registry.register(format!("etcd_debugging_mvcc_{name}_total"), help, gauge.clone());
+        }
         // The library appends `_total` to the names of counters.
+        for (name, help, counter) in [
+            ("mvcc_events", "Events sent to watchers", &self.events),
+            ("lease_granted", "Leases granted", &self.leases_granted),
+            ("lease_renewed", "Leases renewed through this server", &self.leases_renewed),
+            ("lease_revoked", "Leases revoked or expired", &self.leases_revoked),
+            ("server_lease_expired", "Leases expired as the leader", &self.leases_expired),
+        ] {
+            registry.register(format!("etcd_debugging_{name}"), help, counter.clone());
+        }
         let counters = [
             (
                 "etcd_server_proposals_failed",
@@ -226,7 +279,7 @@ impl EtcdMetrics {
         registry.register(
             "etcd_network_peer_round_trip_time_seconds",
             help,
-            self.round_trips.clone(),
+            self.round_trips.0.clone(),
         );
         let mut text = String::new();
         // Writing to a string cannot fail.

@@ -10,7 +10,7 @@ mod etcd;
 mod families;
 mod format;
 
-pub use etcd::{EtcdMetrics, MethodMetrics, Traffic};
+pub use etcd::{Counted, EtcdMetrics, MethodMetrics, Traffic};
 pub use families::Kind;
 use families::{ByCommand, ByPeer, Command, Gauges, Peer, Request};
 use kv_cluster::Expiry;
@@ -118,6 +118,8 @@ impl Metrics {
             "Whether authentication is enabled",
             self.auth_enabled.clone(),
         );
+        registry.register("kv_watchers", "Open watches", self.etcd.watchers.clone());
+        registry.register("kv_leases", "Number of leases in the store", self.etcd.leases.clone());
         // The library appends `_total` to the names of counters.
         registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
         registry.register(

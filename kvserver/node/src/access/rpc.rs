@@ -7,6 +7,7 @@
 
 use crate::access::audit;
 use crate::access::session::Session;
+use crate::replication::pacer::STEP;
 use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
@@ -200,6 +201,8 @@ impl NodeRpc for Session {
         read: Read,
         consistency: Consistency,
     ) -> StoreResult<Answer> {
+        let is_range = !matches!(read.keys, Keys::One(_));
+        let _permit = if is_range { self.ranges.acquire().await.ok() } else { None };
         self.guard_read(
             read_access(&read.keys.clone()),
             pin!(self.node().find(context, read, consistency)),
@@ -208,6 +211,8 @@ impl NodeRpc for Session {
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
+        let only_reads = matches!(&command, Command::Do(operation) if operation.only_reads());
+        let permit = if only_reads { self.ranges.acquire().await.ok() } else { None };
         let caller = match (self.authorize_write(Requirement::Command(&command)).await, &command) {
             (_, Command::Auth(_)) => {
                 return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
@@ -228,6 +233,7 @@ impl NodeRpc for Session {
         );
 
         if let (Err(NodeError::Auth(_)), Some(command)) = (&result, retry) {
+            drop(permit);
             return self.execute_again(context, command).await;
         }
         if let Some(command) = audited_command {
@@ -276,9 +282,13 @@ impl NodeRpc for Session {
     }
 
     async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
-        self.authorize(Requirement::Login).await?;
-        let leases = self.node().leases(context).await?;
-        self.authorize(Requirement::AllLeases).await?;
+        let leases =
+            self.guard_read(Requirement::Login, Box::pin(self.node().leases(context))).await?;
+        for batch in leases.chunks(STEP) {
+            let ids: Vec<LeaseId> = batch.iter().map(|(id, _)| *id).collect();
+            self.authorize(Requirement::Leases(Access::Read, &ids)).await?;
+            self.node.router.store()?.replica.pacer.turn().await;
+        }
         Ok(leases)
     }
 

@@ -17,6 +17,10 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::rc::Rc;
+use tokio::sync::Semaphore;
+
+/// The maximum number of ranges and read-only transactions in progress on one connection.
+pub(crate) const MAX_RANGES: usize = 64;
 
 /// The server, restricted to what one client may do. Clones share the same session.
 #[derive(Clone)]
@@ -36,6 +40,8 @@ pub(crate) struct State {
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
     /// The operation ID that was reserved in the handshake, until it is used.
     pub(super) reserved_op: Cell<Option<Op>>,
+    /// Limits the ranges that the client's pipelined requests collect at a time.
+    pub(super) ranges: Semaphore,
 }
 
 impl Deref for Session {
@@ -64,6 +70,7 @@ impl Sessions {
             was_member: Cell::new(false),
             client_ids: RefCell::default(),
             reserved_op: Cell::new(None),
+            ranges: Semaphore::new(MAX_RANGES),
         }))
     }
 }

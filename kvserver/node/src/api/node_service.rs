@@ -19,7 +19,7 @@ use kv_cluster::protocol::{
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
-use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision, Store};
+use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Operation, Read, Revision, Store};
 use kvclient::protocol::{KvCall, Refusal, Response};
 use labrpc::context;
 use raft::core::{Index, Server};
@@ -199,17 +199,20 @@ impl NodeRpc for NodeService {
 
     async fn find(self, _: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
         let store = self.router.store()?;
-        if let Some(on_disk) = self.router.disk_fallback(consistency).await?
-            && let DiskMachine::Store(log) = &on_disk.0
-        {
-            return Ok(log.machine.store.read(&read));
-        }
+        let on_disk = self.router.disk_fallback(consistency).await?;
+        let copy = match on_disk.as_deref() {
+            Some((DiskMachine::Store(log), _)) => Some(&log.machine.store),
+            _ => None,
+        };
         // `Leader` is treated like `Strong`: the results could differ only until a deposed leader
         // steps down.
         if consistency != Consistency::Stale {
             self.router.caught_up_store().await?;
         }
-        Ok(store.with_store(|store| store.read(&read)))
+        if matches!(read.keys, Keys::One(_)) || read.keys.first().is_empty() {
+            return Ok(store.with_store(|store| copy.unwrap_or(store).read(&read)));
+        }
+        Box::pin(store.scan(Operation::Read(read), copy)).await
     }
 
     async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
@@ -228,7 +231,11 @@ impl NodeRpc for NodeService {
 
     async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
         let store = self.router.store()?;
-        store.leases.renew(leases, self.router.deadline()).await.map_err(|_| NodeError::NoLeader)
+        let renewal = store.leases.renew(leases, self.router.deadline()).await;
+        let seconds = renewal.map_err(|_| NodeError::NoLeader)?;
+        let count = seconds.iter().filter(|seconds| **seconds > 0).count();
+        self.router.engine.meter.metrics.etcd.leases_renewed.inc_by(count as u64);
+        Ok(seconds)
     }
 
     async fn backup(

@@ -1,7 +1,6 @@
 //! The interface between the protocol and the server.
 
 use crate::access::session::Session;
-use crate::etcd::encoded::EventCache;
 use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
 use crate::replication::Replica;
@@ -53,6 +52,15 @@ impl Session {
 pub(crate) struct ServerContext {
     pub(crate) session: Session,
     pub(crate) shared: Rc<Shared>,
+    pub(crate) connection: Rc<ConnectionLimits>,
+}
+
+/// Limits what the pipelined calls of a connection hold if their responses are not read.
+pub(crate) struct ConnectionLimits {
+    /// For ranges and read-only transactions, until they are answered.
+    pub(crate) ranges: Semaphore,
+    /// For all but small answers, until they have left the server.
+    pub(crate) senders: std::sync::Arc<Semaphore>,
 }
 
 impl Deref for ServerContext {
@@ -67,7 +75,6 @@ impl Deref for ServerContext {
 pub(crate) struct Shared {
     pub(crate) cluster: u64,
     pub(crate) me: Server,
-    pub(crate) cache: EventCache,
     /// The metrics of each known method.
     pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the calls that read the whole history.

@@ -4,16 +4,15 @@
 //! validation order.
 
 use crate::etcd::messages::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, Permission, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest,
-    TxnResponse,
+    Compare, DeleteRangeRequest, Event, KeyValue, Permission, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
 };
 use crate::etcd::status::Status;
 use bytes::Bytes;
 use kv_store::auth::{self, Access};
 use kv_store::{
-    Answer, CommandError, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put,
-    Read, Relation, Revision, Txn,
+    CommandError, Delete, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read,
+    Relation, Revision, Txn,
 };
 
 /// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from
@@ -189,39 +188,4 @@ pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
             Event { r#type: 1, kv: Some(kv), prev_kv: to_previous(old) }
         }
     }
-}
-
-/// Converts the result of one operation. `header` is part of the response.
-pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
-    let header = Some(header);
-    match done {
-        Done::Read(result) => {
-            let kvs = result.pairs.into_iter().map(pair).collect();
-            let range =
-                RangeResponse { header, kvs, more: result.more, count: result.count as i64 };
-            ResponseOp { response_range: Some(range), ..ResponseOp::default() }
-        }
-        Done::Put(old) => {
-            let put = PutResponse { header, prev_kv: old.map(pair) };
-            ResponseOp { response_put: Some(put), ..ResponseOp::default() }
-        }
-        Done::Delete(deleted, old) => {
-            let prev_kvs = old.into_iter().map(pair).collect();
-            let delete = DeleteRangeResponse { header, deleted: deleted as i64, prev_kvs };
-            ResponseOp { response_delete_range: Some(delete), ..ResponseOp::default() }
-        }
-        Done::Txn(succeeded, responses) => {
-            let responses = responses.into_iter().map(nested_response).collect();
-            let txn = TxnResponse { header, succeeded, responses };
-            ResponseOp { response_txn: Some(txn), ..ResponseOp::default() }
-        }
-        Done::Settled => ResponseOp::default(),
-    }
-}
-
-/// For operations in a transaction, etcd's header contains only the revision. For nested
-/// transactions, it omits the revision too.
-fn nested_response(answer: Answer) -> ResponseOp {
-    let revision = if matches!(answer.done, Done::Txn(..)) { 0 } else { answer.revision };
-    response(answer.done, ResponseHeader { revision, ..ResponseHeader::default() })
 }

@@ -1,287 +1,333 @@
-//! Events and ranges in their wire format. An event that is sent to several watches is encoded only
-//! once.
+//! Responses that contain pairs or events. They are encoded in chunks as the caller reads them, and
+//! share their keys and values with the store until then.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert;
-use crate::etcd::messages::{Event, RangeResponse, WatchResponse};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kv_store::{Pair, Revision};
-use prost::encoding::{DecodeContext, WireType, encoded_len_varint, int64, message, skip_field};
-use prost::{DecodeError, Message};
-use serde::{Serialize, Serializer};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::sync::Arc;
+use crate::etcd::exchange::ResponseStream;
+use crate::etcd::messages::{
+    DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse, WatchResponse,
+};
+use crate::etcd::status::{Code, Status};
+use crate::replication::pacer::{LARGE_RESULT, Pacer};
+use bytes::Bytes;
+use kv_store::{Answer, Done, Event, Pair, ReadResult};
+use prost::Message;
+use prost::encoding::{encode_varint, encoded_len_varint};
+use serde::Serialize;
+use std::mem::take;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 
-/// The field number of `watch_id` in a [`WatchResponse`].
-const WATCH_ID_FIELD: u32 = 2;
-/// The field number of `events` in a [`WatchResponse`].
-const EVENTS_FIELD: u32 = 11;
-/// The field number of `kvs` in a [`RangeResponse`].
-const PAIRS_FIELD: u8 = 2;
-/// The maximum number of cached events.
-const MAX_CACHED_EVENTS: usize = 256;
-/// The maximum size of a cached event in bytes.
-const MAX_CACHED_BYTES: usize = 4 << 10;
+/// The size at which a chunk is sent. It may exceed this by one pair or event.
+const CHUNK_BYTES: usize = 64 << 10;
+/// Responses up to this size do not wait for others on their connection.
+const SMALL_RESPONSE_BYTES: usize = 4 << 10;
+/// How long a caller may leave a chunk unread while other reads wait for memory.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// An event, together with its encoding as a field of a response.
-#[derive(Debug)]
-pub(crate) struct EncodedEvent {
-    pub(crate) event: Event,
-    bytes: Bytes,
+/// Returns the encoded length of a field with content of this length, and a number below 16.
+fn field_length(length: usize) -> usize {
+    1 + encoded_len_varint(length as u64) + length
 }
 
-impl EncodedEvent {
-    pub(crate) fn length(&self) -> usize {
-        self.bytes.len()
-    }
+fn start_field(field: u8, length: usize, buffer: &mut Vec<u8>) {
+    buffer.push(field << 3 | 2);
+    encode_varint(length as u64, buffer);
 }
 
-/// Identifies an encoded event. The flags say whether it is a put, because a revision may both put
-/// and delete a key, and whether the previous pair is included.
-type EventKey = (Revision, kv_store::Bytes, bool, bool);
-
-/// The cache of recently encoded events.
-#[derive(Clone, Default)]
-pub(crate) struct EventCache(Rc<RefCell<BTreeMap<EventKey, Arc<EncodedEvent>>>>);
-
-impl EventCache {
-    pub(crate) fn encode(&self, event: kv_store::Event, with_previous: bool) -> Arc<EncodedEvent> {
-        let key = (
-            event.revision(),
-            event.key().clone(),
-            matches!(event, kv_store::Event::Put(..)),
-            with_previous,
-        );
-        let mut cache = self.0.borrow_mut();
-        if let Some(cached) = cache.get(&key) {
-            return cached.clone();
-        }
-
-        let event = convert::event(event, with_previous);
-        let mut bytes = BytesMut::with_capacity(message::encoded_len(EVENTS_FIELD, &event));
-        message::encode(EVENTS_FIELD, &event, &mut bytes);
-        let encoded = Arc::new(EncodedEvent { event, bytes: bytes.freeze() });
-
-        if encoded.length() <= MAX_CACHED_BYTES {
-            cache.insert(key, encoded.clone());
-            if cache.len() > MAX_CACHED_EVENTS {
-                cache.pop_first();
-            }
-        }
-        encoded
-    }
-}
-
-/// A [`WatchResponse`] with encoded events. Its copies for different watches share everything but
-/// the ID.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct EncodedResponse {
-    pub(crate) watch_id: i64,
-    pub(crate) content: Arc<ResponseContent>,
-}
-
-/// The part of a response that is the same for all watches.
-#[derive(Debug, Default)]
-pub(crate) struct ResponseContent {
-    /// The response without its ID and events.
-    pub(crate) head: WatchResponse,
-    pub(crate) events: Vec<Arc<EncodedEvent>>,
-    encoded_head: Vec<u8>,
-    length: usize,
-}
-
-impl EncodedResponse {
-    pub(crate) fn new(mut head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> EncodedResponse {
-        let watch_id = std::mem::take(&mut head.watch_id);
-        let encoded_head = head.encode_to_vec();
-        let length = encoded_head.len() + events.iter().map(|event| event.length()).sum::<usize>();
-        EncodedResponse {
-            watch_id,
-            content: Arc::new(ResponseContent { head, events, encoded_head, length }),
-        }
-    }
-}
-
-impl Message for EncodedResponse {
-    fn encode_raw(&self, buffer: &mut impl BufMut) {
-        buffer.put_slice(&self.content.encoded_head);
-        if self.watch_id != 0 {
-            int64::encode(WATCH_ID_FIELD, &self.watch_id, buffer);
-        }
-        for event in &self.content.events {
-            buffer.put_slice(&event.bytes);
-        }
-    }
-
-    fn encoded_len(&self) -> usize {
-        self.content.length
-            + if self.watch_id == 0 {
-                0
-            } else {
-                int64::encoded_len(WATCH_ID_FIELD, &self.watch_id)
-            }
-    }
-
-    /// The server never decodes responses.
-    fn merge_field(
-        &mut self,
-        tag: u32,
-        wire_type: WireType,
-        buffer: &mut impl Buf,
-        context: DecodeContext,
-    ) -> Result<(), DecodeError> {
-        skip_field(wire_type, tag, buffer, context)
-    }
-
-    fn clear(&mut self) {
-        *self = EncodedResponse::default();
-    }
-}
-
-impl Serialize for EncodedResponse {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let events = self.content.events.iter().map(|event| event.event.clone()).collect();
-        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }
-            .serialize(serializer)
-    }
-}
-
-/// A [`RangeResponse`] whose pairs are encoded straight from the store's.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct EncodedRange {
-    /// The response without its pairs.
-    pub(crate) head: RangeResponse,
-    pub(crate) pairs: Vec<Pair>,
-}
-
-/// Returns the length of a pair as a `KeyValue`. All of its field numbers fit into one byte.
+/// Returns the length of a pair as a `KeyValue`.
 fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) -> usize {
     let number =
         |number: &i64| if *number == 0 { 0 } else { 1 + encoded_len_varint(*number as u64) };
-    let bytes = |bytes: &[u8]| {
-        if bytes.is_empty() { 0 } else { number(&(bytes.len() as i64)) + bytes.len() }
-    };
+    let bytes = |bytes: &[u8]| if bytes.is_empty() { 0 } else { field_length(bytes.len()) };
     bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
 }
 
-fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
-    fn put_varint(mut number: u64, buffer: &mut Vec<u8>) {
-        while number >= 0x80 {
-            buffer.push(number as u8 | 0x80);
-            number >>= 7;
+fn encode_pair(field: u8, pair: &Pair, buffer: &mut Vec<u8>) {
+    start_field(field, pair_length(pair), buffer);
+    for (field, bytes) in [(1, &pair.key), (5, &pair.value)] {
+        if !bytes.is_empty() {
+            start_field(field, bytes.len(), buffer);
+            buffer.extend_from_slice(bytes);
         }
-        buffer.push(number as u8);
     }
+    for (field, number) in
+        [(2, pair.created), (3, pair.modified), (4, pair.version), (6, pair.lease)]
+    {
+        if number != 0 {
+            buffer.push(field << 3);
+            encode_varint(number as u64, buffer);
+        }
+    }
+}
 
-    let encode_field =
-        |buffer: &mut Vec<u8>, encode_field: u8, wire_type: WireType, number: u64, bytes: &[u8]| {
-            if number != 0 {
-                buffer.push(encode_field << 3 | wire_type as u8);
-                put_varint(number, buffer);
-                buffer.extend_from_slice(bytes);
+/// Calls `f` with the parts of an event: the encoding of its type, its pair and the previous pair.
+fn with_parts<T>(event: &Event, f: impl FnOnce(&[u8], &Pair, Option<&Pair>) -> T) -> T {
+    match event {
+        Event::Put(new, old) => f(&[], new, old.as_ref()),
+        Event::Delete(key, modified, old) => {
+            let deleted = Pair { key: key.clone(), modified: *modified, ..Pair::default() };
+            f(&[1 << 3, 1], &deleted, old.as_ref())
+        }
+    }
+}
+
+fn event_content_length(event: &Event, with_previous: bool) -> usize {
+    with_parts(event, |kind, new, old| {
+        let pairs = [new].into_iter().chain(old.filter(|_| with_previous));
+        kind.len() + pairs.map(|pair| field_length(pair_length(pair))).sum::<usize>()
+    })
+}
+
+/// Returns the length of an event as a field of a [`WatchResponse`].
+pub(crate) fn event_length(event: &Event, with_previous: bool) -> usize {
+    field_length(event_content_length(event, with_previous))
+}
+
+fn write_json(value: &impl Serialize, buffer: &mut Vec<u8>) {
+    serde_json::to_writer(buffer, value).expect("messages can be written as JSON");
+}
+
+/// Writes a message with a header, so that further fields can follow.
+fn open(is_json: bool, head: &(impl Message + Serialize), buffer: &mut Vec<u8>) {
+    if is_json {
+        write_json(head, buffer);
+        buffer.pop();
+    } else {
+        head.encode_raw(buffer);
+    }
+}
+
+/// An answer in which everything but the pairs has been encoded.
+#[derive(Default)]
+struct Outline {
+    /// The lists of pairs, each with the bytes before it and its field number.
+    lists: Vec<(Vec<u8>, u8, Vec<Pair>)>,
+    tail: Vec<u8>,
+    /// The length of the lists and the bytes before them, as protobuf.
+    lists_length: usize,
+}
+
+impl Outline {
+    fn new(is_json: bool, done: Done, header: Option<ResponseHeader>) -> Outline {
+        let mut outline = Outline::default();
+        let tail = &mut outline.tail;
+        let (field, [before, after], pairs) = match done {
+            Done::Read(ReadResult { pairs, more, count }) => {
+                let count = count as i64;
+                open(is_json, &RangeResponse { header, kvs: Vec::new(), more, count }, tail);
+                (2, [r#","kvs":["#, "]"], pairs)
             }
+            Done::Put(old) => {
+                open(is_json, &PutResponse { header, prev_kv: None }, tail);
+                (2, [r#","prev_kv":"#, ""], old.into_iter().collect())
+            }
+            Done::Delete(count, old) => {
+                let deleted = count as i64;
+                open(is_json, &DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() }, tail);
+                (3, [r#","prev_kvs":["#, "]"], old)
+            }
+            Done::Txn(succeeded, answers) => {
+                open(is_json, &TxnResponse { header, succeeded, responses: Vec::new() }, tail);
+                outline.add_answers(is_json, answers);
+                Default::default()
+            }
+            Done::Settled => unreachable!("only operations have pairs"),
         };
+        if !pairs.is_empty() {
+            outline.add_json(is_json, &[before]);
+            let lengths = pairs.iter().map(|pair| field_length(pair_length(pair)));
+            outline.lists_length = outline.tail.len() + lengths.sum::<usize>();
+            outline.lists.push((take(&mut outline.tail), field, pairs));
+            outline.add_json(is_json, &[after]);
+        }
+        outline.add_json(is_json, &["}"]);
+        outline
+    }
 
-    // The key is never empty, so neither is the pair.
-    encode_field(buffer, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
-    encode_field(buffer, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
-    encode_field(buffer, 2, WireType::Varint, pair.created as u64, &[]);
-    encode_field(buffer, 3, WireType::Varint, pair.modified as u64, &[]);
-    encode_field(buffer, 4, WireType::Varint, pair.version as u64, &[]);
-    encode_field(buffer, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
-    encode_field(buffer, 6, WireType::Varint, pair.lease as u64, &[]);
-}
+    fn add_json(&mut self, is_json: bool, texts: &[&str]) {
+        self.tail.extend(texts.iter().filter(|_| is_json).flat_map(|text| text.bytes()));
+    }
 
-impl Message for EncodedRange {
-    fn encode_raw(&self, buffer: &mut impl BufMut) {
-        self.head.encode_raw(buffer);
-        let mut encoded =
-            Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
-        for pair in &self.pairs {
-            encode_pair(pair, &mut encoded);
-            buffer.put_slice(&encoded);
-            encoded.clear();
+    fn add_answers(&mut self, is_json: bool, answers: Vec<Answer>) {
+        let count = answers.len();
+        for (number, Answer { revision, done }) in (1..).zip(answers) {
+            // Here etcd's header contains only the revision, and for a transaction not even that.
+            let (field, name, revision) = match done {
+                Done::Read(_) => (1, "range", revision),
+                Done::Put(_) => (2, "put", revision),
+                Done::Delete(..) => (3, "delete_range", revision),
+                _ => (4, "txn", 0),
+            };
+            let header = ResponseHeader { revision, ..ResponseHeader::default() };
+            let mut inner = Outline::new(is_json, done, Some(header));
+            let separator = if number == 1 { r#","responses":["# } else { "," };
+            self.add_json(is_json, &[separator, r#"{"response_"#, name, r#"":"#]);
+            if !is_json {
+                start_field(3, field_length(inner.length()), &mut self.tail);
+                start_field(field, inner.length(), &mut self.tail);
+            }
+            if let Some((before, ..)) = inner.lists.first_mut() {
+                self.lists_length += self.tail.len() + inner.lists_length;
+                before.splice(..0, take(&mut self.tail));
+            }
+            self.lists.append(&mut inner.lists);
+            self.tail.append(&mut inner.tail);
+            self.add_json(is_json, &[if number == count { "}]" } else { "}" }]);
         }
     }
 
-    fn encoded_len(&self) -> usize {
-        let lengths = self
-            .pairs
-            .iter()
-            .map(pair_length)
-            .map(|length| 1 + encoded_len_varint(length as u64) + length);
-        self.head.encoded_len() + lengths.sum::<usize>()
+    fn length(&self) -> usize {
+        self.lists_length + self.tail.len()
+    }
+}
+
+fn pair_count(done: &Done) -> usize {
+    match done {
+        Done::Read(ReadResult { pairs, .. }) | Done::Delete(_, pairs) => pairs.len(),
+        Done::Txn(_, answers) => answers.iter().map(|answer| pair_count(&answer.done)).sum(),
+        Done::Put(_) | Done::Settled => 0,
+    }
+}
+
+/// The last chunk of a response, which keeps its permit until it has left the server.
+struct Chunk {
+    bytes: Vec<u8>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Waits for a caller, unless it is slow while other reads need the memory of unsent results.
+async fn unless_stalled<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> Result<T, Status> {
+    let mut waiting = std::pin::pin!(waiting);
+    let mut result = futures::FutureExt::now_or_never(&mut waiting);
+    while result.is_none() {
+        result = tokio::time::timeout(STALL_TIMEOUT, &mut waiting).await.ok();
+        if pacer.is_full() {
+            break;
+        }
+    }
+    let message = "the response was not read in time, and other reads need its memory; retry it";
+    result.ok_or_else(|| Status::new(Code::Unavailable, message))
+}
+
+/// Writes responses to a caller.
+pub(crate) struct Output<'a, R> {
+    ctx: &'a ServerContext,
+    pub(crate) responses: &'a mut R,
+    buffer: Vec<u8>,
+}
+
+impl<'a, R: ResponseStream> Output<'a, R> {
+    pub(crate) fn new(ctx: &'a ServerContext, responses: &'a mut R) -> Self {
+        Output { ctx, responses, buffer: Vec::new() }
     }
 
-    fn merge_field(
+    /// Sends what has been written.
+    pub(crate) async fn flush(&mut self) -> Result<(), Status> {
+        let bytes = take(&mut self.buffer).into();
+        unless_stalled(&self.ctx.replica()?.pacer, self.responses.send_bytes(bytes)).await?
+    }
+
+    /// Sends the chunk if it is full, and lets other tasks run before the next one.
+    async fn make_room(&mut self) -> Result<(), Status> {
+        if self.buffer.len() >= CHUNK_BYTES {
+            Box::pin(self.flush()).await?;
+            self.ctx.replica()?.pacer.turn().await;
+            self.buffer.reserve(CHUNK_BYTES + SMALL_RESPONSE_BYTES);
+        }
+        Ok(())
+    }
+
+    fn start_message(&mut self, length: usize) -> Result<(), Status> {
+        if !R::IS_JSON {
+            let message = "the response exceeds gRPC's limit of 4 GiB; request fewer keys";
+            let too_large = |_| Status::new(Code::ResourceExhausted, message);
+            self.buffer.reserve(length.min(CHUNK_BYTES) + 5);
+            self.buffer.push(0);
+            self.buffer.extend(u32::try_from(length).map_err(too_large)?.to_be_bytes());
+        }
+        Ok(())
+    }
+
+    /// Sends the response to a range, a deletion or a transaction.
+    pub(crate) async fn answer(mut self, Answer { revision, done }: Answer) -> Result<(), Status> {
+        let pacer = &self.ctx.replica()?.pacer;
+        let (header, count) = (self.ctx.header(revision), pair_count(&done));
+        let (_unsent, is_json) = (pacer.unsent::<Pair>(count), R::IS_JSON);
+        let outline = move || Outline::new(is_json, done, header);
+        let outline = if count < LARGE_RESULT { outline() } else { off_thread(outline).await? };
+
+        let mut permit = None;
+        if outline.length() > SMALL_RESPONSE_BYTES {
+            let senders = self.ctx.connection.senders.clone();
+            permit = Box::pin(unless_stalled(pacer, senders.acquire_owned())).await?.ok();
+        }
+        self.start_message(outline.length())?;
+        for (before, field, pairs) in outline.lists {
+            self.buffer.extend(before);
+            for (index, pair) in pairs.into_iter().enumerate() {
+                self.make_room().await?;
+                if is_json {
+                    self.buffer.extend((index > 0).then_some(b','));
+                    write_json(&convert::pair(pair), &mut self.buffer);
+                } else {
+                    encode_pair(field, &pair, &mut self.buffer);
+                }
+            }
+        }
+        self.buffer.extend(outline.tail);
+        let bytes = match (self.buffer, permit) {
+            (bytes, Some(_permit)) => Bytes::from_owner(Chunk { bytes, _permit }),
+            (bytes, None) => bytes.into(),
+        };
+        self.responses.send_bytes(bytes).await
+    }
+
+    /// Writes a watch's response. `length` is the sum of [`event_length`] for its events.
+    pub(crate) async fn events(
         &mut self,
-        tag: u32,
-        wire_type: WireType,
-        buffer: &mut impl Buf,
-        context: DecodeContext,
-    ) -> Result<(), DecodeError> {
-        self.head.merge_field(tag, wire_type, buffer, context)
-    }
-
-    fn clear(&mut self) {
-        *self = EncodedRange::default();
+        head: &WatchResponse,
+        (events, length): (&[Event], usize),
+        with_previous: bool,
+    ) -> Result<(), Status> {
+        self.make_room().await?;
+        self.start_message(head.encoded_len() + length)?;
+        self.buffer.extend(if R::IS_JSON { &br#"{"result":"#[..] } else { &[] });
+        open(R::IS_JSON, head, &mut self.buffer);
+        for (index, event) in events.iter().enumerate() {
+            self.make_room().await?;
+            let buffer = &mut self.buffer;
+            if R::IS_JSON {
+                buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());
+                write_json(&convert::event(event.clone(), with_previous), buffer);
+                continue;
+            }
+            start_field(11, event_content_length(event, with_previous), buffer);
+            with_parts(event, |kind, new, old| {
+                buffer.extend(kind);
+                encode_pair(2, new, buffer);
+                if let Some(old) = old.filter(|_| with_previous) {
+                    encode_pair(3, old, buffer);
+                }
+            });
+        }
+        if R::IS_JSON {
+            self.buffer.extend(if events.is_empty() { "}}\n" } else { "]}}\n" }.bytes());
+        }
+        Ok(())
     }
 }
 
-impl Serialize for EncodedRange {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        RangeResponse {
-            kvs: self.pairs.iter().cloned().map(convert::pair).collect(),
-            ..self.head.clone()
-        }
-        .serialize(serializer)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_watch_response_decodes_with_its_own_id() {
-        let deletion = kv_store::Event::Delete("key".into(), 7, None);
-        let event = EventCache::default().encode(deletion, false);
-        let head = WatchResponse { watch_id: 5, fragment: true, ..WatchResponse::default() };
-        let mut response = EncodedResponse::new(head.clone(), vec![event.clone(); 2]);
-        for watch_id in [5, 0, -1, 300] {
-            response.watch_id = watch_id;
-            let bytes = response.encode_to_vec();
-            let events = vec![event.event.clone(); 2];
-            assert_eq!(bytes.len(), response.encoded_len());
-            assert_eq!(
-                WatchResponse::decode(&bytes[..]),
-                Ok(WatchResponse { watch_id, events, ..head.clone() })
-            );
-        }
-    }
-
-    #[test]
-    fn a_range_decodes_to_its_pairs() {
-        let mut rng = fastrand::Rng::with_seed(1);
-        for count in 0..200 {
-            let random_pair = |_| {
-                let [created, modified, version, lease] =
-                    [(); 4].map(|()| rng.i64(..) >> rng.u32(..64));
-                let [key, value] = [1, 0].map(|min_length| {
-                    vec![7; min_length + (rng.usize(..20_000) >> rng.u32(..16))].into()
-                });
-                Pair { key, value, created, modified, version, lease }
-            };
-            let head = RangeResponse { count, more: true, ..RangeResponse::default() };
-            let range = EncodedRange {
-                head: head.clone(),
-                pairs: (0..count % 7).map(random_pair).collect(),
-            };
-            let bytes = range.encode_to_vec();
-            let kvs = range.pairs.iter().cloned().map(convert::pair).collect();
-            assert_eq!(bytes.len(), range.encoded_len());
-            assert_eq!(RangeResponse::decode(&bytes[..]), Ok(RangeResponse { kvs, ..head }));
-        }
-    }
+/// Runs work that grows with a result on another thread.
+pub(crate) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Status> {
+    let result = Box::pin(labrpc::system::run_blocking(work)).await;
+    result.map_err(|error| Status::new(Code::Unknown, error.to_string()))
 }

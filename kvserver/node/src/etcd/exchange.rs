@@ -22,6 +22,12 @@ pub(crate) trait RequestStream {
 
 /// The messages to the caller.
 pub(crate) trait ResponseStream {
+    /// Whether messages are encoded as JSON, and not as protobuf.
+    const IS_JSON: bool;
+
+    /// Like [`send`](Self::send), for encoded messages or a part of one.
+    fn send_bytes(&mut self, bytes: bytes::Bytes) -> impl Future<Output = Result<(), Status>>;
+
     /// Sends a message as soon as the caller is ready to receive it.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 //! methods return one response per line.
 
 use crate::etcd::context::ServerContext;
+use crate::etcd::encoded::off_thread;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::json;
 use crate::etcd::maintenance::{CLUSTER_VERSION, VERSION};
@@ -31,6 +32,8 @@ use std::time::Duration;
 
 /// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
 const MAX_BODY_BYTES: usize = 3 << 20;
+/// Responses larger than this are encoded on another thread.
+const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 /// The timeout for reading request headers.
@@ -64,8 +67,12 @@ fn response(status: StatusCode, value: &Value) -> Response<Body> {
     text_response(status, JSON, value.to_string())
 }
 
-fn text_response(status: StatusCode, content_type: HeaderValue, body: String) -> Response<Body> {
-    let mut response = Response::new(Full::from(body).boxed());
+fn text_response(
+    status: StatusCode,
+    content_type: HeaderValue,
+    body: impl Into<Bytes>,
+) -> Response<Body> {
+    let mut response = Response::new(Full::new(body.into()).boxed());
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", content_type);
     response
@@ -140,36 +147,41 @@ where
         }
     };
 
-    let call = Call { method, needs_leader, timeout };
-    if methods::is_streaming(method) {
-        return stream(ctx, call, body).await;
-    }
-    let mut responses = UnaryResponse(Value::Null);
-    match methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
-        Ok(()) => response(StatusCode::OK, &responses.0),
-        Err(error) => error_response(&error),
-    }
+    respond(ctx, Call { method, needs_leader, timeout }, body).await
 }
 
-/// Streams the responses, one per line. The first response determines the HTTP status, so the
-/// headers are delayed until it arrives.
-async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Response<Body> {
+/// Sends the responses as they are produced, one per line if the method streams. The first response
+/// determines the HTTP status, so the headers are delayed until it arrives.
+async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Response<Body> {
     // etcd reports an undecodable request before the method starts to stream.
     let decode_error_code =
         if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
 
+    let is_streaming = methods::is_streaming(call.method);
     let (sender, mut receiver) = mpsc::channel(1);
-    tokio::task::spawn_local(async move {
-        let mut responses = LineStream(sender);
+    let mut work = Box::pin(async move {
+        let mut responses = JsonStream { sender, is_streaming };
         if let Err(error) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await
         {
             // Sending fails if the caller has disconnected.
-            let _ = responses.0.send(Err(error)).await;
+            let _ = responses.sender.send(Err(error)).await;
         }
     });
 
-    let first = receiver.next().await;
+    // Until the response starts, the connection drops the call when the caller disconnects.
+    let (first, is_complete) = tokio::select! {
+        biased;
+        () = &mut work => (receiver.next().await, true),
+        first = receiver.next() => (first, false),
+    };
+    if !is_complete {
+        tokio::task::spawn_local(work);
+    }
     let status = match &first {
+        Some(Ok(body)) if is_complete && !is_streaming => {
+            return text_response(StatusCode::OK, JSON, body.clone());
+        }
+        Some(Err(error)) if !is_streaming => return error_response(error),
         Some(Err(error)) if error.code == Code::InvalidArgument => {
             return error_response(&Status::new(decode_error_code, error.text.clone()));
         }
@@ -221,37 +233,34 @@ impl RequestStream for Messages {
     }
 }
 
-fn value(response: &impl Serialize) -> Result<Value, Status> {
-    serde_json::to_value(response).map_err(|error| Status::new(Code::Unknown, error.to_string()))
+/// The responses to a call.
+struct JsonStream {
+    sender: mpsc::Sender<Result<Bytes, Status>>,
+    is_streaming: bool,
 }
 
-/// The response to a unary call.
-struct UnaryResponse(Value);
+impl ResponseStream for JsonStream {
+    const IS_JSON: bool = true;
 
-impl ResponseStream for UnaryResponse {
+    async fn send_bytes(&mut self, bytes: Bytes) -> Result<(), Status> {
+        self.sender.send(Ok(bytes)).await.map_err(|_| Status::disconnected())
+    }
+
     async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
-        self.0 = value(&response)?;
-        Ok(())
+        let (is_large, is_streaming) =
+            (response.encoded_len() > LARGE_RESPONSE_BYTES, self.is_streaming);
+        let encode = move || {
+            let text = serde_json::to_string(&response).expect("messages can be written as JSON");
+            if is_streaming { format!("{{\"result\":{text}}}\n") } else { text }
+        };
+        self.send_bytes(if is_large { off_thread(encode).await? } else { encode() }.into()).await
     }
 
     async fn disconnected(&mut self) {
-        // When the caller disconnects, the connection drops the whole call.
-        std::future::pending().await
-    }
-}
-
-/// A stream of responses, one per line.
-struct LineStream(mpsc::Sender<Result<Bytes, Status>>);
-
-impl ResponseStream for LineStream {
-    async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
-        let line = json!({"result": value(&response)?});
-        let result = self.0.send(Ok(format!("{line}\n").into())).await;
-        result.map_err(|_| Status::disconnected())
-    }
-
-    async fn disconnected(&mut self) {
-        while !self.0.is_closed() {
+        if !self.is_streaming {
+            return std::future::pending().await;
+        }
+        while !self.sender.is_closed() {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }

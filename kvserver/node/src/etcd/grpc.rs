@@ -12,11 +12,12 @@
 //! wake another thread.
 
 use crate::etcd::context::ServerContext;
+use crate::etcd::encoded::off_thread;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::framing::{Body, PREFIX_BYTES, encode_frames};
 use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
-use crate::etcd::status::{Code, Status};
+use crate::etcd::status::Status;
 use bytes::Bytes;
 use futures::future::poll_fn;
 use futures::{FutureExt, Stream};
@@ -238,11 +239,16 @@ impl Reply {
         let bytes = if length < LARGE_RESPONSE_BYTES {
             encode_frames(responses.as_ref(), length)
         } else {
-            let encoding =
-                labrpc::system::run_blocking(move || encode_frames(responses.as_ref(), length));
-            encoding.await.map_err(|error| Status::new(Code::Unknown, error.to_string()))?
+            off_thread(move || encode_frames(responses.as_ref(), length)).await?
         };
+        self.send_bytes(bytes).await
+    }
+}
 
+impl ResponseStream for Reply {
+    const IS_JSON: bool = false;
+
+    async fn send_bytes(&mut self, bytes: Bytes) -> Result<(), Status> {
         if let Some(stream) = &mut self.stream {
             // The first message is queued immediately. Later messages wait until the caller has
             // received the previous ones.
@@ -256,9 +262,7 @@ impl Reply {
         self.stream = Some(stream);
         Ok(())
     }
-}
 
-impl ResponseStream for Reply {
     async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
         self.send_messages([response]).await
     }

@@ -1,17 +1,16 @@
 //! Reads, writes and transactions.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert::{ToOperation, read, response};
-use crate::etcd::encoded::EncodedRange;
+use crate::etcd::convert::{ToOperation, pair, read};
+use crate::etcd::encoded::Output;
+use crate::etcd::exchange::{ResponseStream, run_cancellable};
 use crate::etcd::messages::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, PutRequest, PutResponse,
+    RangeRequest, RequestOp, TxnRequest,
 };
 use crate::etcd::status::Status;
-use kv_store::{Answer, Command, CommandError, Done, Read, ReadResult, Requirement, Revision};
-
-/// The number of pairs read at a time.
-const READ_BATCH: u64 = 5_000;
+use kv_store::{Answer, Command, CommandError, Done, Operation, Requirement, Revision};
+use std::pin::pin;
 
 /// Whether a transaction asks for stale data: it has operations, and all of them are serializable
 /// ranges.
@@ -24,52 +23,26 @@ fn is_serializable(txn: &TxnRequest) -> bool {
 }
 
 impl ServerContext {
-    /// Converts a store response and adds a header with its revision.
-    fn response(&self, Answer { revision, done }: Answer) -> ResponseOp {
-        response(done, self.header(revision).unwrap_or_default())
+    /// Runs `work` until the caller gives up, and sends its answer. A connection's scans queue up
+    /// behind those whose answers have not been sent.
+    async fn respond(
+        &self,
+        is_scan: bool,
+        work: impl Future<Output = Result<Answer, Status>> + Unpin,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let _permit = if is_scan { self.connection.ranges.acquire().await.ok() } else { None };
+        let answer = run_cancellable(responses, work).await?;
+        Output::new(self, responses).answer(answer).await
     }
 
-    /// Reads pairs. Large results are read in batches, so that the server can handle other requests
-    /// in between.
-    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<EncodedRange, Status> {
-        let read_all = read(range)?;
-        let bounds = [read_all.modified, read_all.created];
-        let is_batched =
-            read_all.order.is_none() && bounds == [(None, None); 2] && !read_all.only_count;
-        let max_pairs = read_all.limit.unwrap_or(u64::MAX);
-        let limit = if is_batched { Some(max_pairs.min(READ_BATCH)) } else { read_all.limit };
-
-        let answer = self.find(Read { limit, ..read_all.clone() }, range.serializable).await?;
-        let revision = read_all.revision.unwrap_or(answer.revision);
-        let header = self.header(answer.revision);
-        let Done::Read(ReadResult { mut pairs, mut more, count }) = answer.done else {
-            return Ok(EncodedRange::default());
-        };
-
-        let total = max_pairs.min(count) as usize;
-        while is_batched && pairs.len() < total {
-            tokio::task::yield_now().await;
-            let Some(last) = pairs.last() else { break };
-            let keys = read_all.keys.after(&last.key);
-            let remaining = total - pairs.len();
-            let mut batch = self.with_store(|store| {
-                store.page(&keys, revision, remaining.min(READ_BATCH as usize))
-            })??;
-            if read_all.without_values {
-                for pair in &mut batch {
-                    pair.value = Default::default();
-                }
-            }
-            pairs.append(&mut batch);
-        }
-
-        if is_batched {
-            more = pairs.len() < count as usize;
-        }
-        Ok(EncodedRange {
-            head: RangeResponse { header, kvs: Vec::new(), more, count: count as i64 },
-            pairs,
-        })
+    pub(crate) async fn range(
+        &self,
+        range: &RangeRequest,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let work = pin!(self.find(read(range)?, range.serializable));
+        self.respond(!range.range_end.is_empty(), work, responses).await
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
@@ -85,27 +58,34 @@ impl ServerContext {
             }
             answer => answer?,
         };
-        Ok(self.response(answer).response_put.unwrap_or_default())
+        let prev_kv = if let Done::Put(old) = answer.done { old.map(pair) } else { None };
+        Ok(PutResponse { header: self.header(answer.revision), prev_kv })
     }
 
     pub(crate) async fn delete(
         &self,
         delete: &DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, Status> {
-        let answer = self.perform(delete.operation()?).await?;
-        Ok(self.response(answer).response_delete_range.unwrap_or_default())
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        self.respond(false, pin!(self.perform(delete.operation()?)), responses).await
     }
 
-    pub(crate) async fn transact(&self, txn: &TxnRequest) -> Result<TxnResponse, Status> {
+    pub(crate) async fn transact(
+        &self,
+        txn: &TxnRequest,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
         let operation = txn.operation()?;
-        let answer = if operation.only_reads() && is_serializable(txn) {
-            operation.check()?;
-            self.authorize(Requirement::Operation(&operation)).await?;
-            self.with_store(|store| store.execute_read_only(&operation))??
-        } else {
-            self.perform(operation).await?
-        };
-        Ok(self.response(answer).response_txn.unwrap_or_default())
+        if operation.only_reads() && is_serializable(txn) {
+            return self.respond(true, Box::pin(self.read_locally(operation)), responses).await;
+        }
+        self.respond(operation.only_reads(), pin!(self.perform(operation)), responses).await
+    }
+
+    async fn read_locally(&self, operation: Operation) -> Result<Answer, Status> {
+        operation.check()?;
+        self.authorize(Requirement::Operation(&operation)).await?;
+        Ok(self.session.node.router.store()?.scan(operation, None).await??)
     }
 
     /// Compacts old revisions. `physical` asks the server to wait for completion, which it always

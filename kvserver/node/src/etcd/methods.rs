@@ -201,21 +201,21 @@ fn audited_action(method: &str) -> Option<&'static str> {
 async fn dispatch(
     ctx: &ServerContext,
     method: &str,
-    requests: impl RequestStream,
+    mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     match method.split_once('/').unwrap_or_default() {
         ("etcdserverpb.KV", "Range") => {
-            unary(requests, responses, async |range| ctx.range(&range).await).await
+            ctx.range(&requests.single_message().await?, responses).await
         }
         ("etcdserverpb.KV", "Put") => {
             unary(requests, responses, async |put| ctx.put(&put).await).await
         }
         ("etcdserverpb.KV", "DeleteRange") => {
-            unary(requests, responses, async |delete| ctx.delete(&delete).await).await
+            ctx.delete(&requests.single_message().await?, responses).await
         }
         ("etcdserverpb.KV", "Txn") => {
-            unary(requests, responses, async |txn| ctx.transact(&txn).await).await
+            ctx.transact(&requests.single_message().await?, responses).await
         }
         // Boxed, because every call would otherwise be as large as the largest one, and is copied
         // several times.

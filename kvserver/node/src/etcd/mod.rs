@@ -41,9 +41,9 @@ mod watch;
 pub(crate) use snapshot::KEEP_REVISION;
 pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
-use crate::access::session::Session;
+use crate::access::session::{MAX_RANGES, Session};
 use authority::{AuthorityRepair, PREFACE};
-use context::{ServerContext, Shared};
+use context::{ConnectionLimits, ServerContext, Shared};
 use futures::FutureExt;
 use kv_http::metrics::Metrics;
 use raftlab_types::Server;
@@ -60,6 +60,8 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The maximum number of snapshots and hashes in progress. Each needs memory for every version in
 /// the store.
 const MAX_SCANS: usize = 2;
+/// The maximum number of large answers that are being sent on one connection.
+const MAX_SENDERS: usize = 16;
 
 /// How long a connection that has sent nothing may delay a shutdown.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
@@ -72,17 +74,9 @@ impl EtcdServer {
     /// Creates the service for server `me` of this cluster.
     pub(crate) fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
         let cluster = xxh3_64(cluster.as_bytes());
-        let cache = encoded::EventCache::default();
         let methods = methods::metrics(&metrics.etcd);
         let scans = Semaphore::new(MAX_SCANS);
-        EtcdServer(Rc::new(Shared {
-            methods,
-            cluster,
-            me,
-            cache,
-            scans,
-            is_stopping: Sender::new(false),
-        }))
+        EtcdServer(Rc::new(Shared { methods, cluster, me, scans, is_stopping: Sender::new(false) }))
     }
 
     /// Makes every connection end once its unary calls have been answered. Streams end with an
@@ -112,7 +106,9 @@ impl EtcdServer {
             }
         }
 
-        let ctx = ServerContext { session, shared: self.0 };
+        let (ranges, senders) = (Semaphore::new(MAX_RANGES), Semaphore::new(MAX_SENDERS).into());
+        let connection = Rc::new(ConnectionLimits { ranges, senders });
+        let ctx = ServerContext { session, shared: self.0, connection };
         if prefix == PREFACE {
             grpc::serve(AuthorityRepair::new(stream, prefix), ctx).await
         } else {

@@ -11,7 +11,7 @@
 //!
 //! Invariants:
 //! - A watch reads the store's history only when its response can be queued, so a slow caller holds
-//!   only a few responses in memory and blocks nothing.
+//!   only a few batches of events, whose values it shares with the store.
 //! - All events from one revision are sent in the same response, unless the caller accepts
 //!   fragments.
 //! - A watch that cannot be created does not affect the others.
@@ -20,22 +20,25 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert;
-use crate::etcd::encoded::{EncodedEvent, EncodedResponse};
+use crate::etcd::encoded::{Output, event_length, off_thread};
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::etcd::status::Status;
-use crate::replication::Watcher;
+use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP, Unsent};
+use crate::replication::{Replica, Watcher};
+use crate::requests::node_machine::NodeMachine;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
+use kv_http::metrics::{Counted, EtcdMetrics};
 use kv_store::auth::{Access, Caller};
-use kv_store::{CommandError, Keys, Requirement, Revision, Store};
+use kv_store::{CommandError, Event, Keys, Requirement, Revision, Store};
 use prost::Message;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
@@ -44,18 +47,24 @@ use tokio::time::{Instant, sleep_until};
 const MAX_QUEUED_RESPONSES: usize = 64;
 /// The approximate maximum size of a response. A single revision may exceed it.
 const MAX_RESPONSE_BYTES: usize = 1 << 16;
-/// The approximate maximum size of the responses that are sent together.
-const MAX_BATCH_BYTES: usize = 1 << 18;
+/// The room in a stream's queue, in bytes.
+const QUEUE_BYTES: usize = 1 << 20;
+/// The room that a watch needs to read a batch of events. A larger batch counts as this size.
+const BATCH_BYTES: usize = QUEUE_BYTES / 2;
 /// The maximum size of a fragment.
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
 /// The interval between progress notifications on an idle watch, if requested.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 
+#[derive(Default)]
 struct QueuedResponse {
-    response: EncodedResponse,
+    head: WatchResponse,
+    events: Vec<Event>,
     /// The watches that each receive a copy.
     ids: Vec<i64>,
     accepts_fragments: bool,
+    with_previous: bool,
+    _room: Option<(OwnedSemaphorePermit, Unsent)>,
 }
 
 /// A request to a group's task, which handles it between two revisions.
@@ -78,12 +87,17 @@ struct Group {
 /// The watches on one stream.
 struct Stream<'a> {
     ctx: &'a ServerContext,
-    watches: BTreeMap<i64, Rc<Group>>,
+    watches: BTreeMap<i64, (Rc<Group>, Counted)>,
     /// The newest group of each kind.
     groups: BTreeMap<Vec<u8>, Rc<Group>>,
     tasks: JoinSet<()>,
     next_id: i64,
     responses: mpsc::Sender<QueuedResponse>,
+    room: Arc<Semaphore>,
+}
+
+fn metrics(ctx: &ServerContext) -> &EtcdMetrics {
+    &ctx.session.node.router.engine.meter.metrics.etcd
 }
 
 /// Serves a stream of watches until its caller disconnects.
@@ -92,6 +106,7 @@ pub(crate) async fn watch(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
+    let _open = Counted::new(&metrics(ctx).watch_streams, 1);
     let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
     let read_requests = async {
         let mut stream = Stream {
@@ -101,6 +116,7 @@ pub(crate) async fn watch(
             tasks: JoinSet::new(),
             next_id: 0,
             responses: sender,
+            room: Arc::new(Semaphore::new(QUEUE_BYTES)),
         };
         while let Some(request) = requests.next().await? {
             stream.handle_request(request).await?;
@@ -111,12 +127,16 @@ pub(crate) async fn watch(
 
     let send_responses = async {
         let mut queued = Vec::new();
+        let mut output = Output::new(ctx, responses);
         loop {
             tokio::select! {
                 1.. = receiver.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
-                    send_queued(queued.drain(..), responses).await?;
+                    for response in queued.drain(..) {
+                        response.write(ctx, &mut output).await?;
+                    }
+                    output.flush().await?;
                 }
-                () = responses.disconnected() => return Ok(()),
+                () = output.responses.disconnected() => return Ok(()),
             }
         }
     };
@@ -127,41 +147,55 @@ pub(crate) async fn watch(
     }
 }
 
-/// Sends responses in as few batches as the size limit allows.
-async fn send_queued(
-    queued: impl Iterator<Item = QueuedResponse>,
-    responses: &mut impl ResponseStream,
-) -> Result<(), Status> {
-    let mut batch = Vec::new();
-    let mut bytes = 0;
-    for QueuedResponse { mut response, ids, accepts_fragments } in queued {
-        let length = response.encoded_len();
-        batch.reserve(ids.len());
-        for id in ids {
-            if bytes >= MAX_BATCH_BYTES {
-                responses.send_all(std::mem::take(&mut batch)).await?;
-                bytes = 0;
+impl QueuedResponse {
+    /// Writes the events to each watch, in as many responses as their size requires.
+    async fn write(
+        mut self,
+        ctx: &ServerContext,
+        output: &mut Output<'_, impl ResponseStream>,
+    ) -> Result<(), Status> {
+        let mut rest = &self.events[..];
+        loop {
+            let (mut count, mut length, mut last) = (0, 0, 0);
+            self.head.fragment = false;
+            for event in rest {
+                let added = event_length(event, self.with_previous);
+                let is_same_revision = event.revision() == last;
+                if (!is_same_revision && length >= MAX_RESPONSE_BYTES)
+                    || (self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES)
+                {
+                    self.head.fragment = is_same_revision;
+                    break;
+                }
+                (count, length, last) = (count + 1, length + added, event.revision());
+                if count % LARGE_RESULT == 0 {
+                    ctx.replica()?.pacer.turn().await;
+                }
             }
 
-            response.watch_id = id;
-            if accepts_fragments && length >= MAX_FRAGMENT_BYTES {
-                batch.extend(split_into_fragments(&response));
-            } else {
-                batch.push(response.clone());
+            for id in &self.ids {
+                self.head.watch_id = *id;
+                output.events(&self.head, (&rest[..count], length), self.with_previous).await?;
             }
-            bytes += length;
+            rest = &rest[count..];
+            if rest.is_empty() {
+                break;
+            }
         }
+
+        metrics(ctx).events.inc_by((self.events.len() * self.ids.len()) as u64);
+        if self.events.len() >= LARGE_RESULT {
+            off_thread(move || drop(self.events)).await?;
+        }
+        Ok(())
     }
-    if batch.is_empty() { Ok(()) } else { responses.send_all(batch).await }
 }
 
 impl Stream<'_> {
     async fn send(&self, head: WatchResponse) {
-        let ids = vec![head.watch_id];
-        let response = EncodedResponse::new(head, Vec::new());
+        let response = QueuedResponse { ids: vec![head.watch_id], head, ..Default::default() };
         // If sending fails, the stream is about to end.
-        let _ =
-            self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
+        let _ = self.responses.send(response).await;
     }
 
     async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -170,7 +204,7 @@ impl Stream<'_> {
         }
 
         if let Some(cancel) = request.cancel_request
-            && let Some(group) = self.watches.remove(&cancel.watch_id)
+            && let Some((group, _)) = self.watches.remove(&cancel.watch_id)
         {
             self.leave(&group, cancel.watch_id);
             let header = self.ctx.current_header();
@@ -194,15 +228,19 @@ impl Stream<'_> {
 
     /// Returns the revision up to which all watches have sent their events.
     async fn last_sent_revision(&self) -> Result<Revision, Status> {
-        let revisions = self.watches.values().map(|group| {
+        let mut revisions = self.watches.values().map(|(group, _)| {
             let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
             let _ = group.requests.send(Request::Progress(requester));
             receiver
         });
-        let receiver = join_all(revisions).await;
-        let last = self.ctx.with_store(Store::revision)?;
-        Ok(receiver.into_iter().flatten().fold(last, Revision::min))
+        // Waking all groups at once would put Raft at the end of a long queue.
+        let mut last = Revision::MAX;
+        while revisions.len() > 0 {
+            let batch = join_all(revisions.by_ref().take(FIRST_STEP)).await;
+            last = batch.into_iter().flatten().fold(last, Revision::min);
+        }
+        Ok(last.min(self.ctx.with_store(Store::revision)?))
     }
 
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
@@ -279,7 +317,7 @@ impl Stream<'_> {
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
         let group = self.join(id, create, keys, caller, from).await;
-        self.watches.insert(id, group);
+        self.watches.insert(id, (group, Counted::new(&metrics(self.ctx).watchers, 1)));
         Ok(())
     }
 
@@ -312,6 +350,7 @@ impl Stream<'_> {
             ids: ids.clone(),
             create,
             responses: self.responses.clone(),
+            room: self.room.clone(),
         };
         let task = self
             .tasks
@@ -346,6 +385,7 @@ struct RunningGroup {
     ids: Rc<RefCell<BTreeSet<i64>>>,
     create: WatchCreateRequest,
     responses: mpsc::Sender<QueuedResponse>,
+    room: Arc<Semaphore>,
 }
 
 impl RunningGroup {
@@ -356,15 +396,11 @@ impl RunningGroup {
 
         loop {
             tokio::select! {
-                events = watcher.events(&replica) => {
-                    let is_connected = match events {
-                        Ok(events) => self.send(events).await,
-                        Err(error) => { self.end(&error).await;
-                            return;
-                        }
-                    };
-                    if !is_connected {
-                        return;
+                () = watcher.changed() => {
+                    match self.forward(&mut watcher, &replica).await {
+                        Ok(true) => {}
+                        Ok(false) => continue,
+                        Err(error) => return self.end(&error).await,
                     }
                     if self.create.progress_notify {
                         idle_until = Instant::now() + PROGRESS_INTERVAL;
@@ -383,52 +419,53 @@ impl RunningGroup {
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
                     let revision = self.ctx.with_store(Store::revision).unwrap_or_default();
                     let header = self.ctx.header(revision.min(watcher.next_revision(&replica) - 1));
-                    self.queue_response(WatchResponse { header, ..WatchResponse::default() }, Vec::new()).await;
+                    let head = WatchResponse { header, ..WatchResponse::default() };
+                    self.queue(QueuedResponse { head, ..Default::default() }).await;
                     idle_until = Instant::now() + PROGRESS_INTERVAL;
                 }
             }
         }
     }
 
-    /// Queues a response. Returns false if the caller has disconnected.
-    async fn queue_response(&self, head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> bool {
-        let Ok(slot) = self.responses.reserve().await else { return false };
+    async fn queue(&self, response: QueuedResponse) {
+        // This fails if the stream is about to end.
+        let Ok(slot) = self.responses.reserve().await else { return };
         // Only now, so that no event follows the response to a cancellation.
-        let ids = self.ids.borrow().iter().copied().collect();
-        let response = EncodedResponse::new(head, events);
-        slot.send(QueuedResponse { response, ids, accepts_fragments: self.create.fragment });
-        true
+        slot.send(QueuedResponse { ids: self.ids.borrow().iter().copied().collect(), ..response });
     }
 
-    async fn send(&self, events: Vec<kv_store::Event>) -> bool {
-        let mut part = Vec::new();
-        let mut bytes = 0;
-        let mut last = 0;
-        for event in events {
-            let revision = event.revision();
-            // Split only between revisions, so that the events of one revision stay in one
-            // response.
-            if bytes >= MAX_RESPONSE_BYTES && revision > last {
-                if !self.send_part(std::mem::take(&mut part)).await {
-                    return false;
-                }
-                bytes = 0;
-            }
-
-            last = revision;
-            let event = self.ctx.cache.encode(event, self.create.prev_kv);
-            if !self.create.filters.contains(&event.event.r#type) {
-                bytes += event.length();
-                part.push(event);
-            }
+    /// Queues the next batch of events as soon as there is room. Returns false if it was empty.
+    async fn forward(
+        &self,
+        watcher: &mut Watcher,
+        replica: &Replica<NodeMachine>,
+    ) -> Result<bool, CommandError> {
+        let _behind = Counted::new(&metrics(&self.ctx).slow_watchers, self.ids.borrow().len());
+        let room = self.room.clone().acquire_many_owned(BATCH_BYTES as u32).await;
+        let mut room = room.expect("the semaphore is never closed");
+        let mut events = watcher.read(replica).await?;
+        let has_events = !events.is_empty();
+        if !self.create.filters.is_empty() {
+            let kind = |event: &Event| i32::from(matches!(event, Event::Delete(..)));
+            events.retain(|event| !self.create.filters.contains(&kind(event)));
+        }
+        if events.is_empty() {
+            return Ok(has_events);
         }
 
-        part.is_empty() || self.send_part(part).await
-    }
-
-    async fn send_part(&self, events: Vec<Arc<EncodedEvent>>) -> bool {
-        let head = WatchResponse { header: self.ctx.current_header(), ..WatchResponse::default() };
-        self.queue_response(head, events).await
+        let sizes = events.iter().take(STEP).map(|event| event_length(event, true));
+        let bytes = events.len() * size_of::<Event>() + sizes.sum::<usize>();
+        drop(room.split(BATCH_BYTES.saturating_sub(bytes)));
+        self.queue(QueuedResponse {
+            head: WatchResponse { header: self.ctx.current_header(), ..WatchResponse::default() },
+            _room: Some((room, replica.pacer.unsent::<Event>(events.len()))),
+            events,
+            ids: Vec::new(),
+            accepts_fragments: self.create.fragment,
+            with_previous: self.create.prev_kv,
+        })
+        .await;
+        Ok(true)
     }
 
     async fn end(&self, error: &CommandError) {
@@ -447,31 +484,6 @@ impl RunningGroup {
             cancel_reason,
             ..WatchResponse::default()
         };
-        self.queue_response(head, Vec::new()).await;
+        self.queue(QueuedResponse { head, ..Default::default() }).await;
     }
-}
-
-/// Splits a large response.
-fn split_into_fragments(
-    EncodedResponse { watch_id, content }: &EncodedResponse,
-) -> Vec<EncodedResponse> {
-    let mut parts = Vec::new();
-    let mut rest = &content.events[..];
-    while !rest.is_empty() {
-        let mut bytes = 0;
-        let fitting_events = rest.iter().take_while(|event| {
-            bytes += event.length();
-            bytes <= MAX_FRAGMENT_BYTES
-        });
-
-        let part;
-        (part, rest) = rest.split_at(fitting_events.count().max(1));
-        let head = WatchResponse {
-            watch_id: *watch_id,
-            fragment: !rest.is_empty(),
-            ..content.head.clone()
-        };
-        parts.push(EncodedResponse::new(head, part.into()));
-    }
-    parts
 }

@@ -11,6 +11,7 @@
 //!   names just the ID, and earlier versions must be able to execute it, so the leader keeps grants
 //!   of that ID from getting ahead of it.
 
+use crate::replication::pacer::STEP;
 use crate::replication::rpc::NotAccepted;
 use crate::replication::store_machine::Entry;
 use crate::replication::{Machine, Replica, RequestError, StoreMachine};
@@ -163,8 +164,11 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 });
                 *self.deadlines.borrow_mut() =
                     Deadlines { term: state.term, ..Deadlines::default() };
-                for lease in leases {
-                    self.reset_ttl(lease);
+                for batch in leases.chunks(STEP) {
+                    for lease in batch {
+                        self.reset_ttl(*lease);
+                    }
+                    self.replica.pacer.turn().await;
                 }
             }
         }
@@ -344,8 +348,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             .by_lease
             .get(&lease)
             .map(|deadline| deadline.saturating_sub(self.host.now()).as_secs_f64().ceil() as i64);
-        // An expiring lease has no timer.
-        Ok(self.granted_ttl(lease).map(|granted| (remaining.unwrap_or(0), granted)))
+        // An expiring lease has no timer, and a new leader may not have started all timers yet.
+        let remaining = remaining.or(deadlines.expiring.contains(&lease).then_some(0));
+        Ok(self.granted_ttl(lease).map(|granted| (remaining.unwrap_or(granted), granted)))
     }
 }
 

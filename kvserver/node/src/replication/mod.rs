@@ -14,6 +14,7 @@ mod executed_requests;
 mod leases;
 mod log;
 mod migration;
+pub(crate) mod pacer;
 mod replica;
 mod rpc;
 mod sessions;

@@ -19,6 +19,7 @@ use crate::replication::ExecutedRequests;
 use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
+use crate::replication::pacer::Pacer;
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
 use futures::future::{Either, select};
 use labrpc::{Host, allow_delayed_reply, incoming};
@@ -78,6 +79,7 @@ pub struct Shared<M: Machine> {
     /// lab 3A is not implemented.
     confirms_by_entries: Cell<bool>,
     reads: reads::Queue,
+    pub(crate) pacer: Pacer,
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
@@ -203,6 +205,7 @@ impl<M: Machine> Replica<M> {
         let (proposals, proposal_receiver) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
             me,
+            pacer: Pacer::start(host.clone()),
             host,
             peers,
             raft: OnceCell::new(),

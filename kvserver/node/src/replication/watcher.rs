@@ -4,13 +4,11 @@
 //! watcher uses no memory and blocks nothing. If the history that it needs has been compacted, it
 //! gets an error.
 
+use crate::replication::pacer::{FIRST_STEP, STEP};
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_store::auth::{Access, Caller};
-use kv_store::{CommandError, Event, Keys, Requirement, Revision};
+use kv_store::{CommandError, Event, EventScan, Hold, Keys, Requirement, Revision};
 use tokio::sync::oneshot::{self, error::TryRecvError};
-
-/// The approximate number of changes to scan before yielding to other tasks.
-const SCAN_BATCH: usize = 1_000;
 
 /// Watches keys on one server. To resume on another server, create a watcher that starts at
 /// [`next_revision`](Watcher::next_revision).
@@ -64,34 +62,62 @@ impl Watcher {
         M: Machine + AsMut<StoreMachine>,
     {
         loop {
-            if let Some(notification) = &mut self.notification {
-                // None of these keys changed before the revision in the notification. The channel
-                // closes without a notification when the whole store is replaced.
-                self.next_revision = notification
-                    .await
-                    .map_or(self.next_revision, |revision| revision.max(self.next_revision));
-                self.notification = None;
-            }
-
-            let events = replica.with_log(|log| {
-                let StoreMachine { store, watchers, .. } = log.machine.as_mut();
-                store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
-                let (events, next) = store.events(&self.keys, self.next_revision, SCAN_BATCH)?;
-                self.next_revision = next;
-                if next > store.revision() {
-                    let (watcher, receiver) = oneshot::channel();
-                    watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
-                    self.notification = Some(receiver);
-                }
-                Ok::<_, CommandError>(events)
-            })?;
-
+            self.changed().await;
+            let events = self.read(replica).await?;
             if !events.is_empty() {
                 return Ok(events);
             }
-            if self.notification.is_none() {
-                tokio::task::yield_now().await;
-            }
         }
+    }
+
+    /// Waits until there may be events to read.
+    pub(crate) async fn changed(&mut self) {
+        if let Some(notification) = &mut self.notification {
+            // None of these keys changed before the revision in the notification. The channel
+            // closes without a notification when the whole store is replaced.
+            self.next_revision = notification.await.unwrap_or(0).max(self.next_revision);
+            self.notification = None;
+        }
+    }
+
+    /// Returns the next batch of events, which may be empty. Cancel-safe.
+    pub(crate) async fn read<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
+    where
+        M: Machine + AsMut<StoreMachine>,
+    {
+        let (mut paused, mut permit) = (None, None);
+        loop {
+            let step = replica.with_log(|log| self.step(log.machine.as_mut(), &mut paused))?;
+            if let Some(events) = step {
+                return Ok(events);
+            }
+            let count = paused.as_ref().map_or(0, |(scan, _)| scan.events.len());
+            Box::pin(replica.pacer.collect(count, &mut permit)).await;
+        }
+    }
+
+    fn step(
+        &mut self,
+        StoreMachine { store, watchers, .. }: &mut StoreMachine,
+        paused: &mut Option<(EventScan, Hold)>,
+    ) -> Result<Option<Vec<Event>>, CommandError> {
+        store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
+        // If the store has been replaced, the batch starts again.
+        let (mut scan, hold) = match paused.take().filter(|(_, hold)| store.has_hold(hold)) {
+            Some((scan, hold)) => (scan, Some(hold)),
+            None => (store.scan_events(self.next_revision, STEP)?, None),
+        };
+        if !scan.step(store, &self.keys, if hold.is_some() { STEP } else { FIRST_STEP }) {
+            *paused = Some((scan, hold.unwrap_or_else(|| store.hold())));
+            return Ok(None);
+        }
+
+        self.next_revision = scan.next;
+        if scan.next > store.revision() {
+            let (watcher, receiver) = oneshot::channel();
+            watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
+            self.notification = Some(receiver);
+        }
+        Ok(Some(scan.events))
     }
 }

@@ -83,7 +83,7 @@ impl Machine for NodeMachine {
         log.executed = restored.executed;
         log.machine.epoch = Epoch::Store;
         log.machine.store.replace_with(restored.machine);
-        log.machine.publish_auth();
+        log.machine.publish_gauges();
     }
 }
 
@@ -102,8 +102,9 @@ impl NodeMachine {
         }
     }
 
-    /// Tells the listeners whether clients can log in without a certificate.
-    fn publish_auth(&self) {
+    /// Updates the gauges. One tells the listeners whether clients can log in without a certificate.
+    fn publish_gauges(&self) {
+        self.meter.metrics.etcd.leases.set(self.store.store.lease_count() as i64);
         self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
     }
 
@@ -132,8 +133,15 @@ impl NodeMachine {
             _ => None,
         };
 
+        let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
+        let lease_count = self.store.store.lease_count();
         let answer = self.store.execute_entry(term, entry);
-        self.publish_auth();
+        self.publish_gauges();
+        self.meter.metrics.etcd.record_leases(
+            lease_count,
+            self.store.store.lease_count(),
+            is_own_expiry,
+        );
 
         if self.recorder.is_enabled() {
             let operation_hash = xxh3_64(bytes);

@@ -5,11 +5,12 @@ use crate::requests::metadata::Metadata;
 use crate::requests::operations::operate;
 use crate::requests::router::Router;
 use kv_cluster::protocol::{Events, NodeError, OperationResult, StoreResult};
+use kv_http::metrics::Counted;
 use kv_store::auth::Caller;
 use kv_store::{Answer, Command, Event, Keys, Revision, Store};
 use kvclient::protocol::KvCall;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 /// The maximum time that a watch request waits for a response. Connection timeouts are longer than
 /// this.
@@ -85,8 +86,18 @@ impl Router {
         let store = self.store()?;
         let from = self.watch_start(from).await?;
         let mut watcher = Watcher::new(keys, from).for_caller(caller);
-        let wait = Duration::from_millis(timeout_ms).min(MAX_WATCH_TIME);
-        let events = timeout(wait, watcher.events(&store.replica)).await.unwrap_or(Ok(Vec::new()));
+        let metrics = &self.engine.meter.metrics.etcd;
+        let _watching = Counted::new(&metrics.watchers, 1);
+        let deadline = Instant::now() + Duration::from_millis(timeout_ms).min(MAX_WATCH_TIME);
+        // The deadline does not interrupt a batch, or a huge revision might never be delivered.
+        let mut events = watcher.read(&store.replica).await;
+        while events.as_ref().is_ok_and(Vec::is_empty)
+            && Instant::now() < deadline
+            && timeout_at(deadline, watcher.changed()).await.is_ok()
+        {
+            events = watcher.read(&store.replica).await;
+        }
+        metrics.events.inc_by(events.as_ref().map_or(0, Vec::len) as u64);
         let events = events.map(omit_previous_if_too_large);
         Ok(events.map(|events| Events { events, next: watcher.next_revision(&store.replica) }))
     }

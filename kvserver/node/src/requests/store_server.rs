@@ -2,12 +2,13 @@
 //! revisions.
 
 use crate::peers::connections::StoreConnections;
+use crate::replication::pacer::{FIRST_STEP, STEP};
 use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
 use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Answer, Command, Keys, Requirement};
+use kv_store::{Answer, Command, Keys, Operation, Requirement, Scan};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
@@ -311,10 +312,11 @@ impl StoreServer {
                 .catch_up(self.host.now() + LEADER_TIMEOUT)
                 .await
                 .map_err(to_client_error)?;
-            return Ok(self.with_store(|store| {
-                store.authorize(caller, Requirement::Operation(operation))?;
-                store.execute_read_only(operation)
-            }));
+            let requirement = Requirement::Operation(operation);
+            return match self.with_store(|store| store.authorize(caller, requirement)) {
+                Ok(()) => Box::pin(self.scan(operation.clone(), None)).await,
+                Err(error) => Ok(Err(error.into())),
+            };
         }
 
         let entry = self.encode(caller, Entry::Command(command));
@@ -330,6 +332,31 @@ impl StoreServer {
             Ok(EntryResult::Store(answer)) => Ok(answer),
             Ok(EntryResult::Call(_)) => unreachable!("a command returns `EntryResult::Store`"),
             Err(error) => Err(to_client_error(error)),
+        }
+    }
+
+    /// Executes a read-only operation at the current revision, of `copy` if it is given. Other
+    /// tasks run between its steps.
+    pub(crate) async fn scan(
+        &self,
+        operation: Operation,
+        copy: Option<&kv_store::Store>,
+    ) -> StoreResult<Answer> {
+        let mut scan = self.with_store(|store| Scan::new(copy.unwrap_or(store), operation));
+        let (mut hold, mut permit) = (None, None);
+        loop {
+            let budget = if hold.is_some() { STEP } else { FIRST_STEP };
+            let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
+            if let Some(answer) = step.transpose() {
+                return Ok(answer);
+            }
+            let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
+            let hold = hold.get_or_insert_with(take_hold);
+            self.replica.pacer.collect(scan.pair_count(), &mut permit).await;
+            if !self.with_store(|store| store.has_hold(hold)) {
+                // The leader's snapshot has replaced the store. Clients retry after this error.
+                return Err(protocol::NodeError::Busy);
+            }
         }
     }
 

@@ -1,0 +1,92 @@
+//! Shares the server's thread and memory among large reads, so that they cannot starve Raft.
+//!
+//! Decision: long work waits in one queue before each step. Reason: the delay for Raft does not
+//! grow with the number of readers. Rejected: `yield_now` alone, after which every reader runs once.
+
+use labrpc::Host;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
+
+/// The number of keys or changes that a request may examine without waiting for its turn.
+pub(crate) const FIRST_STEP: usize = 128;
+/// The number of keys, changes or leases that one turn may examine.
+pub(crate) const STEP: usize = 1_024;
+/// The number of turns after which the thread checks its sockets and timers.
+const TURNS_PER_ROUND: usize = 8;
+/// A result with at least this many pairs or events is large.
+pub(crate) const LARGE_RESULT: usize = 4_096;
+/// The maximum number of large results that are collected at a time.
+const MAX_COLLECTORS: usize = 2;
+/// No large result is collected while the results that wait for their clients take this much.
+const MAX_UNSENT_BYTES: usize = 64 << 20;
+
+pub(crate) struct Pacer {
+    host: Rc<dyn Host>,
+    turns: mpsc::UnboundedSender<oneshot::Sender<()>>,
+    collectors: Semaphore,
+    unsent_bytes: Rc<Cell<usize>>,
+}
+
+/// Counts a result as unsent until it is dropped.
+pub(crate) struct Unsent(Rc<Cell<usize>>, usize);
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.0.set(self.0.get() - self.1);
+    }
+}
+
+impl Pacer {
+    pub(crate) fn start(host: Rc<dyn Host>) -> Pacer {
+        let (turns, mut waiting) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
+        host.spawn(Box::pin(async move {
+            let mut round = Vec::new();
+            while waiting.recv_many(&mut round, TURNS_PER_ROUND).await > 0 {
+                tokio::task::yield_now().await;
+                for turn in round.drain(..) {
+                    // Sending fails if the reader has given up.
+                    let _ = turn.send(());
+                }
+            }
+        }));
+        let collectors = Semaphore::new(MAX_COLLECTORS);
+        Pacer { host, turns, collectors, unsent_bytes: Rc::default() }
+    }
+
+    /// Waits until the caller may take its next step.
+    pub(crate) async fn turn(&self) {
+        let (sender, turn) = oneshot::channel();
+        // Both fail if the server has stopped.
+        let _ = self.turns.send(sender);
+        let _ = turn.await;
+    }
+
+    /// Like `turn`, for a caller that has collected `count` pairs or events. If that is a large
+    /// result, it also waits for memory, and keeps `permit` until the result is complete.
+    pub(crate) async fn collect<'a>(
+        &'a self,
+        count: usize,
+        permit: &mut Option<SemaphorePermit<'a>>,
+    ) {
+        if count >= LARGE_RESULT && permit.is_none() {
+            *permit = self.collectors.acquire().await.ok();
+            while self.is_full() {
+                self.host.sleep_until(self.host.now() + Duration::from_millis(20)).await;
+            }
+        }
+        self.turn().await;
+    }
+
+    /// Accounts for a result of `count` items. A single result never uses up the whole limit.
+    pub(crate) fn unsent<T>(&self, count: usize) -> Unsent {
+        let bytes = (count * size_of::<T>()).min(MAX_UNSENT_BYTES / 2);
+        self.unsent_bytes.set(self.unsent_bytes.get() + bytes);
+        Unsent(self.unsent_bytes.clone(), bytes)
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.unsent_bytes.get() >= MAX_UNSENT_BYTES
+    }
+}
