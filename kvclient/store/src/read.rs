@@ -1,13 +1,12 @@
 //! Reads and transaction conditions.
 
-use crate::versions::{Version, Versions};
+use crate::record::VersionRef;
 use crate::{
     Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult,
     Relation, Revision, Store,
 };
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 impl Store {
     /// Reads pairs.
@@ -45,12 +44,15 @@ impl Store {
         revision: Revision,
     ) -> Result<impl Iterator<Item = Pair> + use<'_>, CommandError> {
         self.check_revision(&Read { revision: Some(revision), ..Read::of(keys.clone()) })?;
-        Ok(self.in_range(keys).filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
+        Ok(self
+            .keys
+            .range(keys, revision)
+            .filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
     }
 
     /// Returns the current pairs in this key range, in key order.
     pub fn scan(&self, keys: &Keys) -> impl Iterator<Item = Pair> + use<'_> {
-        self.in_range(keys).filter_map(|(key, versions)| versions.last().pair(key))
+        self.keys.range(keys, Revision::MAX).filter_map(|(key, versions)| versions.last().pair(key))
     }
 
     pub(crate) fn check_revision(&self, read: &Read) -> Result<(), CommandError> {
@@ -73,29 +75,11 @@ impl Store {
         gap.map(|(_, first)| *first)
     }
 
-    pub(crate) fn in_range(
-        &self,
-        keys: &Keys,
-    ) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
-        let from = Bound::Included(&**keys.first());
-        let (single_key, range) = match keys {
-            // A range searches the tree twice.
-            Keys::One(key) => (self.keys.get_key_value(key), None),
-            // An inverted range is empty, and `BTreeMap::range` would panic.
-            Keys::Range(first, end) if first >= end => (None, None),
-            Keys::Range(_, end) => {
-                (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end)))))
-            }
-            Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
-        };
-        single_key.into_iter().chain(range.into_iter().flatten())
-    }
-
     /// Executes a read. During a command, this includes the command's own writes.
     pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
         let revision = read.revision.unwrap_or(Revision::MAX);
         let mut collector = Collector::default();
-        for (key, versions) in self.in_range(&read.keys) {
+        for (key, versions) in self.keys.range(&read.keys, revision) {
             if let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) {
                 collector.add(read, key, version);
             }
@@ -106,12 +90,11 @@ impl Store {
 
     /// Whether a condition holds.
     pub(crate) fn condition_holds(&self, compare: &Compare) -> bool {
-        let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
-        let mut existing = versions.filter(|last| last.value.is_some()).peekable();
+        let mut existing = self.keys.range(&compare.keys, Revision::MAX).peekable();
         if existing.peek().is_none() {
-            return satisfies(compare, &MISSING);
+            return satisfies(compare, VersionRef::default());
         }
-        existing.all(|version| satisfies(compare, version))
+        existing.all(|(_, versions)| satisfies(compare, versions.last()))
     }
 }
 
@@ -131,7 +114,7 @@ pub(crate) enum Rank {
 
 impl Collector {
     /// Adds the next existing key in the read's range.
-    pub(crate) fn add(&mut self, read: &Read, key: &Bytes, version: &Version) {
+    pub(crate) fn add(&mut self, read: &Read, key: &Bytes, version: VersionRef<'_>) {
         let Collector { result, sorted } = self;
         result.count += 1;
         let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>), revision| {
@@ -157,7 +140,7 @@ impl Collector {
             Field::Version => (version.version, Bytes::default()),
             Field::Created => (version.created, Bytes::default()),
             Field::Modified => (version.modified, Bytes::default()),
-            Field::Value => (0, version.value.clone().unwrap_or_default()),
+            Field::Value => (0, version.value.cloned().unwrap_or_default()),
         };
         let rank =
             if is_descending { Rank::Descending(Reverse(rank)) } else { Rank::Ascending(rank) };
@@ -177,12 +160,8 @@ impl Collector {
     }
 }
 
-/// What a condition is compared with if none of its keys exists.
-pub(crate) const MISSING: Version =
-    Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
-
-pub(crate) fn satisfies(compare: &Compare, current: &Version) -> bool {
-    let ordering = match (&compare.to, &current.value) {
+pub(crate) fn satisfies(compare: &Compare, current: VersionRef<'_>) -> bool {
+    let ordering = match (&compare.to, current.value) {
         (Operand::Version(version), _) => current.version.cmp(version),
         (Operand::Created(revision), _) => current.created.cmp(revision),
         (Operand::Modified(revision), _) => current.modified.cmp(revision),

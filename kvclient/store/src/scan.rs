@@ -1,7 +1,8 @@
 //! Read-only operations that are executed in steps, with commands in between.
 
-use crate::read::{Collector, MISSING, satisfies};
-use crate::{Answer, Bytes, CommandError, Done, Keys, Operation, Revision, Store, Version};
+use crate::read::{Collector, satisfies};
+use crate::record::VersionRef;
+use crate::{Answer, Bytes, CommandError, Done, Keys, Operation, Revision, Store};
 use std::mem::take;
 use std::sync::{Arc, Weak};
 
@@ -37,12 +38,12 @@ impl Store {
         keys: &mut Keys,
         revision: Revision,
         budget: &mut usize,
-        mut visit: impl FnMut(&Bytes, &Version),
+        mut visit: impl FnMut(&Bytes, VersionRef<'_>),
     ) -> bool {
-        for (key, versions) in self.in_range(keys) {
+        for (key, versions) in self.keys.range(keys, revision) {
             *budget -= 1;
             if let Some(version) = versions.at(revision)
-                && let Some(value) = &version.value
+                && let Some(value) = version.value
             {
                 *budget = budget.saturating_sub(value.len() / BYTES_PER_KEY);
                 visit(key, version);
@@ -118,7 +119,7 @@ impl Scan {
             Some(Operation::Read(read)) => {
                 start.check_revision(read)?;
                 let (mut keys, revision) = (read.keys.clone(), read.revision);
-                let add = |key: &_, version: &_| collector.add(read, key, version);
+                let add = |key: &_, version: VersionRef<'_>| collector.add(read, key, version);
                 let is_done =
                     store.visit(&mut keys, revision.unwrap_or(start.revision), budget, add);
                 read.keys = keys;
@@ -138,7 +139,7 @@ impl Scan {
                     if !is_done && *holds != Some(false) {
                         return Ok(None);
                     }
-                    if holds.take().unwrap_or_else(|| satisfies(compare, &MISSING)) {
+                    if holds.take().unwrap_or_else(|| satisfies(compare, VersionRef::default())) {
                         txn.compare.pop();
                         return Ok(None);
                     }

@@ -2,7 +2,9 @@
 //! map for each revision.
 
 mod auth;
+mod growth;
 mod model;
 mod random;
 mod rules;
 mod snapshots;
+mod steps;

@@ -9,9 +9,12 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request};
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, Events};
-use kv_store::{Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Read, Revision};
+use kv_store::{
+    Answer, Command, CommandError, Done, Event, Keys, LeaseId, Operation, Pair, Read, Revision,
+};
 use labrpc::context;
 use serde::Deserialize;
 use serde_json::{Value, json as object};
@@ -20,6 +23,8 @@ use std::io;
 /// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive
 /// line.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
+/// The approximate size of the parts in which pairs and events are sent.
+const CHUNK_BYTES: usize = 64 << 10;
 
 impl From<CommandError> for ApiError {
     fn from(error: CommandError) -> ApiError {
@@ -50,8 +55,50 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
     let text = std::str::from_utf8(&body)
         .map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
     let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
-    let answer = execute(&app, Command::Do(Operation::Txn(txn))).await?;
-    Ok(json(StatusCode::OK, &json::answer(&answer)))
+    Ok(stream_answer(execute(&app, Command::Do(Operation::Txn(txn))).await?))
+}
+
+/// Joins texts into chunks, which are encoded only when the client is ready for them.
+fn chunks(mut texts: impl Iterator<Item = String>) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::iter(std::iter::from_fn(move || {
+        let mut chunk = texts.next()?;
+        while chunk.len() < CHUNK_BYTES
+            && let Some(text) = texts.next()
+        {
+            chunk += &text;
+        }
+        Some(Ok(chunk.into()))
+    }))
+}
+
+fn to_json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("responses are always serializable")
+}
+
+/// Returns an answer whose pairs share their values with the store until the client reads them.
+fn stream_answer(mut answer: Answer) -> Response {
+    fn take_pairs(done: &mut Done) -> Vec<Vec<Pair>> {
+        match done {
+            Done::Read(result) => vec![std::mem::take(&mut result.pairs)],
+            Done::Txn(_, all) => all.iter_mut().flat_map(|one| take_pairs(&mut one.done)).collect(),
+            _ => Vec::new(),
+        }
+    }
+    let mut lists = take_pairs(&mut answer.done).into_iter();
+    // Quotes in keys and values are escaped, so each match is the start of an emptied list.
+    let outline = to_json(&json::answer(&answer)) + "\n";
+    let parts: Vec<_> = outline.split_inclusive(r#""pairs":["#).map(str::to_owned).collect();
+    let mut response = Response::new(outline.into());
+    if lists.len() > 0 {
+        *response.body_mut() = Body::from_stream(chunks(parts.into_iter().flat_map(move |part| {
+            let pairs = lists.next().unwrap_or_default().into_iter().enumerate();
+            let texts =
+                pairs.map(|(index, pair)| ",".repeat(index.min(1)) + &to_json(&json::pair(&pair)));
+            [part].into_iter().chain(texts)
+        })));
+    }
+    set_content_headers(&mut response, "application/json");
+    response
 }
 
 /// Returns the keys selected by the parameters: a single key, all keys with a prefix, or all keys.
@@ -67,9 +114,7 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
     let limit = Some(query.limit.unwrap_or(1_000).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
-    let answer = find(&app, read, query.consistency).await?;
-    debug_assert!(matches!(answer.done, Done::Read(_)));
-    Ok(json(StatusCode::OK, &json::answer(&answer)))
+    Ok(stream_answer(find(&app, read, query.consistency).await?))
 }
 
 /// Returns the next events for these keys.
@@ -82,32 +127,27 @@ async fn events(
     Ok(app.await_response(app.node.events(context(), keys.clone(), from, timeout_ms)).await???)
 }
 
+fn lines(events: Vec<Event>) -> impl Iterator<Item = String> {
+    events.into_iter().map(|event| to_json(&json::event(&event)) + "\n")
+}
+
 /// Streams events, one per line, until the client disconnects. Empty lines serve as keep-alives.
 pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "revision"])?;
     let keys = keys(&query);
     // Errors must be detected before the header is sent.
     let first_batch = events(&app, &keys, query.revision, 0).await?;
-    let lines = futures::stream::try_unfold((first_batch, true), move |(batch, is_first)| {
-        let app = app.clone();
-        let keys = keys.clone();
+    let batches = stream::try_unfold(first_batch.next, move |from| {
+        let (app, keys) = (app.clone(), keys.clone());
         async move {
-            let batch = if is_first {
-                batch
-            } else {
-                let next = events(&app, &keys, Some(batch.next), WATCH_TIMEOUT_MS).await;
-                next.map_err(|error| io::Error::other(format!("{error:?}")))?
-            };
-            let to_line =
-                |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
-            let mut text: String = batch.events.iter().map(to_line).collect();
-            if text.is_empty() && !is_first {
-                text.push('\n');
-            }
-            Ok::<_, io::Error>(Some((Bytes::from(text), (batch, false))))
+            let batch = events(&app, &keys, Some(from), WATCH_TIMEOUT_MS).await;
+            let batch = batch.map_err(|error| io::Error::other(format!("{error:?}")))?;
+            let keep_alive = batch.events.is_empty().then(|| "\n".to_owned());
+            io::Result::Ok(Some((chunks(lines(batch.events).chain(keep_alive)), batch.next)))
         }
     });
-    let mut response = Response::new(Body::from_stream(lines));
+    let body = chunks(lines(first_batch.events)).chain(batches.try_flatten());
+    let mut response = Response::new(Body::from_stream(body));
     set_content_headers(&mut response, "application/x-ndjson");
     // nginx would otherwise buffer events.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));

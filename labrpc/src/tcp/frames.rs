@@ -141,10 +141,23 @@ impl Frames {
 pub(super) enum EncodeError {
     #[error(transparent)]
     Serialize(#[from] postcard::Error),
-    #[error("it is {length} bytes long, but the limit is {limit}")]
-    TooLarge { length: usize, limit: usize },
+    #[error("it exceeds the limit of {limit} bytes")]
+    TooLarge { limit: usize },
     #[error("it exceeds 4 GiB")]
     LengthOverflow,
+}
+
+/// Appends to a buffer up to this length, so that an oversized message is not encoded in full.
+struct LimitedWriter<'a>(&'a mut Vec<u8>, usize);
+
+impl io::Write for LimitedWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() > self.1 { Ok(0) } else { self.0.write(bytes) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Appends a message to `out` as a frame. If that fails, `out` is unchanged.
@@ -155,11 +168,12 @@ pub(super) fn encode_frame<T: Serialize>(
 ) -> Result<(), EncodeError> {
     let start = out.len();
     out.extend_from_slice(&[0; HEADER_BYTES]);
-    let serialized = postcard::to_io(message, &mut *out).map(drop);
+    let max_length = out.len().saturating_add(limit);
+    let serialized = postcard::to_io(message, LimitedWriter(out, max_length)).map(drop);
     let length = out.len() - start - HEADER_BYTES;
     let header = match serialized {
+        _ if length > limit => Err(EncodeError::TooLarge { limit }),
         Err(error) => Err(error.into()),
-        Ok(()) if length > limit => Err(EncodeError::TooLarge { length, limit }),
         Ok(()) => u32::try_from(length).map_err(|_| EncodeError::LengthOverflow),
     };
     let header = header.inspect_err(|_| out.truncate(start))?;

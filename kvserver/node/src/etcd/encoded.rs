@@ -259,7 +259,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     pub(crate) async fn answer(mut self, Answer { revision, done }: Answer) -> Result<(), Status> {
         let pacer = &self.ctx.replica()?.pacer;
         let (header, count) = (self.ctx.header(revision), pair_count(&done));
-        let (_unsent, is_json) = (pacer.unsent::<Pair>(count), R::IS_JSON);
+        let (unsent, is_json) = (pacer.unsent::<Pair>(count), R::IS_JSON);
         let outline = move || Outline::new(is_json, done, header);
         let outline = if count < LARGE_RESULT { outline() } else { off_thread(outline).await? };
 
@@ -281,6 +281,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
                 }
             }
         }
+        drop(unsent);
         self.buffer.extend(outline.tail);
         let bytes = match (self.buffer, permit) {
             (bytes, Some(_permit)) => Bytes::from_owner(Chunk { bytes, _permit }),

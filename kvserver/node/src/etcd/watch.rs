@@ -24,7 +24,7 @@ use crate::etcd::encoded::{Output, event_length, off_thread};
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::etcd::status::Status;
-use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP, Unsent};
+use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, Pacer, STEP, Unsent};
 use crate::replication::{Replica, Watcher};
 use crate::requests::node_machine::NodeMachine;
 use futures::future::join_all;
@@ -148,38 +148,25 @@ pub(crate) async fn watch(
 }
 
 impl QueuedResponse {
-    /// Writes the events to each watch, in as many responses as their size requires.
+    /// Writes a copy for each watch. Clients expect no other response between two fragments.
     async fn write(
         mut self,
         ctx: &ServerContext,
         output: &mut Output<'_, impl ResponseStream>,
     ) -> Result<(), Status> {
-        let mut rest = &self.events[..];
-        loop {
-            let (mut count, mut length, mut last) = (0, 0, 0);
-            self.head.fragment = false;
-            for event in rest {
-                let added = event_length(event, self.with_previous);
-                let is_same_revision = event.revision() == last;
-                if (!is_same_revision && length >= MAX_RESPONSE_BYTES)
-                    || (self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES)
-                {
-                    self.head.fragment = is_same_revision;
+        for id in &self.ids {
+            let mut rest = &self.events[..];
+            loop {
+                let (count, length) = self.measure(rest, &ctx.replica()?.pacer).await;
+                let part;
+                (part, rest) = rest.split_at(count);
+                let [last, next] =
+                    [part.last(), rest.first()].map(|event| event.map(Event::revision));
+                (self.head.watch_id, self.head.fragment) = (*id, next.is_some() && next == last);
+                output.events(&self.head, (part, length), self.with_previous).await?;
+                if rest.is_empty() {
                     break;
                 }
-                (count, length, last) = (count + 1, length + added, event.revision());
-                if count % LARGE_RESULT == 0 {
-                    ctx.replica()?.pacer.turn().await;
-                }
-            }
-
-            for id in &self.ids {
-                self.head.watch_id = *id;
-                output.events(&self.head, (&rest[..count], length), self.with_previous).await?;
-            }
-            rest = &rest[count..];
-            if rest.is_empty() {
-                break;
             }
         }
 
@@ -188,6 +175,24 @@ impl QueuedResponse {
             off_thread(move || drop(self.events)).await?;
         }
         Ok(())
+    }
+
+    /// Returns how many of these events belong in the next response, and their length.
+    async fn measure(&self, events: &[Event], pacer: &Pacer) -> (usize, usize) {
+        let (mut length, mut last) = (0, 0);
+        for (count, event) in events.iter().enumerate() {
+            let added = event_length(event, self.with_previous);
+            if (event.revision() > last && length >= MAX_RESPONSE_BYTES)
+                || (self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES)
+            {
+                return (count, length);
+            }
+            (length, last) = (length + added, event.revision());
+            if count % LARGE_RESULT == STEP {
+                pacer.turn().await;
+            }
+        }
+        (events.len(), length)
     }
 }
 
