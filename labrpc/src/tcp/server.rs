@@ -14,7 +14,7 @@ use crate::{LocalBoxFuture, NotImplemented, Packet, ServiceHandler, panic_messag
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use portable_tokio::sync::watch;
-use portable_tokio::task::{AbortHandle, spawn_local};
+use portable_tokio::task::{AbortHandle, spawn_local, yield_now};
 use portable_tokio::time::{Sleep, sleep};
 use serde::{Serialize, de::DeserializeOwned};
 use std::any::Any;
@@ -318,7 +318,10 @@ where
     });
     let result = result.await;
     drop(frames);
-    while handlers.next().await.is_some() {}
+    while handlers.next().await.is_some() {
+        // Many handlers may have been paused.
+        yield_now().await;
+    }
     result
 }
 

@@ -135,3 +135,20 @@ fn a_valid_raw_call_is_answered() {
         assert_eq!(response, expected);
     });
 }
+
+#[test]
+fn pipelined_calls_pause_while_their_replies_are_not_read() {
+    run_local(async {
+        let (server, listener, client) = server_and_client().await;
+        let mut socket =
+            TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+        let mut calls = encode_call(1, EchoRequest::Bytes { count: 1 << 20 }).repeat(32);
+        calls.extend(encode_call(2, EchoRequest::Wait {}));
+        socket.write_all(&calls).await.expect("the socket is open");
+        socket.read_u32().await.expect("the server answers");
+        client.echo(context(), String::new()).await.expect("other peers are served");
+        assert_eq!(server.started.available_permits(), 0);
+        socket.read_exact(&mut vec![0; 32 << 20]).await.expect("the server answers");
+        consume_permits(&server.started, 1).await;
+    });
+}
