@@ -1,7 +1,7 @@
 //! Shares the server's thread and memory among large reads, so that they cannot starve Raft.
 //!
 //! Decision: long work waits in one queue before each step. Reason: the delay for Raft does not
-//! grow with the number of readers. Rejected: `yield_now` alone, after which every reader runs once.
+//! grow with the number of readers. Rejected: `yield_now` alone, after which every reader runs.
 
 use labrpc::Host;
 use std::cell::Cell;

@@ -102,7 +102,7 @@ impl NodeMachine {
         }
     }
 
-    /// Updates the gauges. One tells the listeners whether clients can log in without a certificate.
+    /// Updates the gauges. One tells the listeners whether clients need a certificate.
     fn publish_gauges(&self) {
         self.meter.metrics.etcd.leases.set(self.store.store.lease_count() as i64);
         self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
