@@ -7,3 +7,4 @@ mod model;
 mod random;
 mod rules;
 mod snapshots;
+mod steps;

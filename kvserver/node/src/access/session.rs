@@ -18,6 +18,10 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::rc::Rc;
+use tokio::sync::Semaphore;
+
+/// The maximum number of ranges and read-only transactions in progress on one connection.
+pub(crate) const MAX_RANGES: usize = 64;
 
 /// The server, restricted to what one client may do. Clones share the same session.
 #[derive(Clone)]
@@ -39,6 +43,8 @@ pub(crate) struct State {
     pub(super) reserved_op: Cell<Option<Op>>,
     /// The last successful request about the CA, and the new CA's certificate in its response.
     pub(super) last_rotation: Cell<Option<(RotationRequest, String)>>,
+    /// Limits the ranges that the client's pipelined requests collect at a time.
+    pub(super) ranges: Semaphore,
 }
 
 impl Deref for Session {
@@ -68,6 +74,7 @@ impl Sessions {
             client_ids: RefCell::default(),
             reserved_op: Cell::new(None),
             last_rotation: Cell::new(None),
+            ranges: Semaphore::new(MAX_RANGES),
         }))
     }
 }

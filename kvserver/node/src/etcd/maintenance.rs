@@ -1,6 +1,7 @@
 //! etcd's Maintenance service, apart from snapshots.
 
 use crate::etcd::context::ServerContext;
+use crate::etcd::encoded::off_thread;
 use crate::etcd::members::member_id;
 use crate::etcd::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, HashKVRequest,
@@ -85,19 +86,14 @@ impl ServerContext {
         let (_permit, history) = self.history().await?;
         let last_revision = history.head.revision;
         let compacted = history.head.compacted;
-        let revision = match request.revision {
-            ..=0 => last_revision,
-            revision if revision < compacted => {
-                return Err(CommandError::Compacted(compacted).into());
-            }
-            revision if revision > last_revision => {
-                return Err(CommandError::Future(last_revision).into());
-            }
-            revision => revision,
-        };
-
-        let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;
-        let hash = hash.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
+        let revision = if request.revision > 0 { request.revision } else { last_revision };
+        // Even dropping the history takes too long for the server's thread.
+        let hash = off_thread(move || match revision {
+            _ if revision < compacted => Err(CommandError::Compacted(compacted)),
+            _ if revision > last_revision => Err(CommandError::Future(last_revision)),
+            _ => Ok(history.hash(revision)),
+        });
+        let hash = hash.await??;
         let compact_revision = if compacted > 0 { compacted } else { -1 };
         Ok(HashKVResponse { header: self.header(last_revision), hash, compact_revision })
     }

@@ -4,12 +4,16 @@ use crate::cases::Servers;
 use kv_node::etcd::messages::*;
 use kv_testing::etcd::{Client, Stream};
 use scenario::Scenario;
+use serde_json::json;
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(1, watches_share_a_stream_and_report_progress),
     case!(1, a_compacted_watch_ends_and_a_large_response_is_split),
     case!(1, identical_watches_each_receive_exactly_their_own_revisions),
+    case!(1, unread_responses_are_not_copied_and_arrive_later),
 ];
 
 async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
@@ -165,4 +169,45 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
         }
     }
     assert_eq!(open_watches.len(), 200 - 200 / 3);
+}
+
+async fn unread_responses_are_not_copied_and_arrive_later(servers: &Servers) {
+    servers.start_all(|_| {}).await;
+    let client = servers.etcd(1).await;
+    for key in ["a", "b", "c", "d", "e", "f", "g", "h"].repeat(5) {
+        put(&client, key, vec![7; 100_000]).await;
+    }
+    let (key, range_end) = (bytes::Bytes::from("a"), bytes::Bytes::from("z"));
+    let range =
+        RangeRequest { key: key.clone(), range_end: range_end.clone(), ..Default::default() };
+    let read = RequestOp { request_range: Some(range), ..RequestOp::default() };
+    let txn = TxnRequest { success: vec![read; 5], ..TxnRequest::default() };
+    let mut watch = servers.etcd(1).await.open("etcdserverpb.Watch/Watch").await;
+    let mut call = servers.etcd(1).await.open("etcdserverpb.KV/Txn").await;
+    sleep(Duration::from_secs(5)).await;
+
+    // Each of the two calls is owed 4 MB.
+    let before = scenario::total_allocated();
+    create(
+        &mut watch,
+        WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() },
+    );
+    call.send_message(&txn);
+    sleep(Duration::from_millis(200)).await;
+    let allocated = scenario::total_allocated() - before;
+    assert!((100_000..3_000_000).contains(&allocated), "{allocated} bytes");
+    super::grant_lease(&client, 1).await;
+    let (_, metrics) = client.http("/metrics", &[], "").await;
+    for name in ["_watcher", "slow_watcher", "watch_stream", "lease_granted"] {
+        assert!(metrics.contains(&format!("{name}_total 1\n")), "{name} in {metrics}");
+    }
+
+    let response: TxnResponse = call.next().await.expect("it succeeds").expect("it has a result");
+    assert_eq!(response.responses[4].response_range.as_ref().map(|range| range.kvs.len()), Some(8));
+    let mut as_json = servers.json(1, "kv/txn", &json!(txn)).await.expect("it succeeds");
+    assert!(as_json["responses"].take() == json!(response.responses));
+    assert!(next(&mut watch).await.created);
+    for _ in 0..40 {
+        assert_eq!(next(&mut watch).await.events.len(), 1);
+    }
 }
