@@ -17,7 +17,7 @@ use crate::isolated_core::{AnyCore, StartedCore};
 use crate::observe::{Observer, Step, sent, synced};
 use crate::release::Release;
 use crate::rpc::RaftEnd;
-use crate::sanity;
+use crate::sanity::{self, Invariants};
 use crate::shared::{Caller, Changer, InboxItem, Proposer, Reader, Shared};
 use crate::storage::Store;
 use labrpc::schema::Stamp;
@@ -104,6 +104,8 @@ pub(crate) struct Driver {
     reads: BTreeMap<u64, Reader>,
     /// The last committed index that the service receives, in a command or a snapshot.
     last_command: Index,
+    /// The last index that the service has received, while invariants are checked.
+    delivered: Index,
     changes: SortedMap<u64, Changer>,
     /// The ID of the next call, proposal, read or change.
     next_id: u64,
@@ -137,6 +139,7 @@ impl Driver {
         let mut driver = Driver {
             me,
             last_command: core.state().commit_index,
+            delivered: 0,
             core,
             effects: Vec::new(),
             observer,
@@ -293,6 +296,10 @@ impl Driver {
 
     fn step_in_batch(&mut self, input: Input, cause: Option<Stamp>, precedes_proposal: bool) {
         let before = self.core.state();
+        let invariants = self.shared.checks_invariants.get().then(|| Invariants {
+            before,
+            committed_term: self.core.log().term_at(before.commit_index),
+        });
         let mut effects = std::mem::take(&mut self.effects);
         let leader_commit = match &input {
             Input::Request { req: Req::Append(args), .. } => Some((args.term, args.commit)),
@@ -334,6 +341,16 @@ impl Driver {
             self.observer.observe(step, self.host.recorder());
         } else {
             self.observer.skip_step(leader_commit, &after);
+        }
+
+        if let Some(problem) = invariants.and_then(|invariants| {
+            invariants.broken_by(&after, self.core.log(), &effects, &mut self.delivered)
+        }) {
+            panic!(
+                "{} broke an invariant of Raft: {problem} (from {before:?} to {after:?}). Nothing \
+                 from this step was written or sent; keep the data directory and report this bug",
+                self.me
+            );
         }
 
         self.shared.joined.set(self.observer.has_joined());

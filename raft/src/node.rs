@@ -157,6 +157,12 @@ impl Raft {
         Raft { shared: Driver::start(host, me, peers.into_iter().collect(), start, deliver) }
     }
 
+    /// From now on, panics before a step that breaks an invariant of Raft takes effect. Intended
+    /// for servers whose trace is not judged; the judge explains such a step better.
+    pub fn check_invariants(&self) {
+        self.shared.checks_invariants.set(true);
+    }
+
     /// Returns the current term and whether this server believes that it is the leader.
     pub fn get_state(&self) -> (Term, bool) {
         let state = self.state();

@@ -1,11 +1,12 @@
 //! Rejects effects that are invalid for any algorithm, for example a timer of 0 ms, ten thousand
-//! messages in one step, or a reply to an unknown request.
+//! messages in one step, or a reply to an unknown request. On real servers, also rejects steps
+//! that break an invariant of Raft.
 //!
 //! Decision: the server panics with an explanation for the student before such effects are
 //! recorded. Otherwise they would hang or flood the kit without violating a rule. Rejected: relying
 //! on memory limits or on an unreachable branch in the kit.
 
-use crate::core::{Call, Effect, Rep, Req, Server};
+use crate::core::{Call, Effect, Index, Log, Rep, Req, Server, State, Term, Write};
 
 /// A step with more effects than this is treated as an infinite loop. Deliveries do not count,
 /// because a restarted server may deliver its entire log in one step.
@@ -79,6 +80,62 @@ pub fn check<'a>(
     Ok(())
 }
 
+/// What a server must not take back, as of the start of a step.
+pub(crate) struct Invariants {
+    pub(crate) before: State,
+    /// The term of the last committed entry.
+    pub(crate) committed_term: Option<Term>,
+}
+
+impl Invariants {
+    /// Returns the first invariant that a step has broken. `delivered` is the last index that the
+    /// service has received, and is advanced.
+    pub(crate) fn broken_by(
+        &self,
+        after: &State,
+        log: &Log,
+        effects: &[Effect],
+        delivered: &mut Index,
+    ) -> Option<&'static str> {
+        let Invariants { before, committed_term } = self;
+        let differs =
+            |old: Option<Server>, new| after.term == before.term && old.is_some() && old != new;
+        // By the Log Matching Property, one term vouches for all entries before it.
+        let keeps_committed = before.commit_index < log.base().0
+            || log.term_at(before.commit_index) == *committed_term;
+        let mut is_in_order = |effect: &Effect| match effect {
+            Effect::Apply { index, .. } => std::mem::replace(delivered, *index) < *index,
+            Effect::Restore(snap) => std::mem::replace(delivered, snap.index) <= snap.index,
+            _ => true,
+        };
+        let is_uncommitted = |effect: &Effect| match effect {
+            Effect::Apply { index, .. } => *index > after.commit_index,
+            Effect::Write(Write::Snapshot(snap)) => snap.index > after.commit_index,
+            Effect::Send { req: Req::Append(args), .. } => args.commit > after.commit_index,
+            _ => false,
+        };
+
+        Some(match () {
+            () if after.term < before.term => "its term decreased",
+            () if differs(before.voted_for, after.voted_for) => "it changed its vote within a term",
+            () if after.leader_id.is_some() && differs(before.leader_id, after.leader_id) => {
+                "it saw two leaders in one term"
+            }
+            () if after.last_term > after.term.max(before.last_term) => {
+                "it appended an entry from a future term"
+            }
+            () if after.commit_index < before.commit_index => "its commit index decreased",
+            () if after.commit_index > after.last_index => "its commit index is beyond its log",
+            () if !keeps_committed => "it replaced a committed entry",
+            () if effects.iter().any(is_uncommitted) => {
+                "it treated an entry as committed too early"
+            }
+            () if !effects.iter().all(&mut is_in_order) => "it applied entries out of order",
+            () => return None,
+        })
+    }
+}
+
 fn is_reply_to(req: &Req, rep: &Rep) -> bool {
     matches!(
         (req, rep),
@@ -89,4 +146,45 @@ fn is_reply_to(req: &Req, rep: &Rep) -> bool {
             | (Req::TimeoutNow(_), Rep::TimeoutNow(_))
             | (Req::VoteNow(_), Rep::Vote(_))
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::{Entry, Role};
+
+    #[test]
+    fn each_broken_invariant_is_reported() {
+        let (voted_for, leader_id) = (Some(Server(1)), Some(Server(1)));
+        let role = Role::Follower;
+        let before = State {
+            term: 2,
+            role,
+            voted_for,
+            leader_id,
+            commit_index: 2,
+            last_index: 3,
+            last_term: 2,
+        };
+        let check = |change: fn(&mut State), term, applied: &[Index]| {
+            let mut after = before;
+            change(&mut after);
+            let log = Log::of(vec![Entry { term, command: None }; 3]);
+            let apply = |&index| Effect::Apply { index, term, command: Vec::new() };
+            let effects: Vec<_> = applied.iter().map(apply).collect();
+            let invariants = Invariants { before, committed_term: Some(2) };
+            invariants.broken_by(&after, &log, &effects, &mut 1).unwrap_or("none")
+        };
+        assert_eq!(check(|state| state.commit_index = 3, 2, &[2, 3]), "none");
+        assert_eq!(check(|state| (state.term, state.voted_for) = (3, None), 2, &[]), "none");
+        assert!(check(|state| state.term = 1, 2, &[]).contains("term decreased"));
+        assert!(check(|state| state.voted_for = None, 2, &[]).contains("vote"));
+        assert!(check(|state| state.leader_id = Some(Server(2)), 2, &[]).contains("two leaders"));
+        assert!(check(|state| state.last_term = 3, 2, &[]).contains("future"));
+        assert!(check(|state| state.commit_index = 1, 2, &[]).contains("index decreased"));
+        assert!(check(|state| state.commit_index = 4, 2, &[]).contains("beyond"));
+        assert!(check(|_| {}, 1, &[]).contains("replaced"));
+        assert!(check(|_| {}, 2, &[3]).contains("too early"));
+        assert!(check(|_| {}, 2, &[2, 2]).contains("out of order"));
+    }
 }

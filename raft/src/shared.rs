@@ -66,6 +66,8 @@ pub(crate) struct Shared {
     pub(crate) peer_info: RefCell<BTreeMap<Server, PeerInfo>>,
     /// Whether the server has caught up with the cluster since it started.
     pub(crate) joined: Cell<bool>,
+    /// Whether each step is checked against the invariants of Raft.
+    pub(crate) checks_invariants: Cell<bool>,
     /// Notified when the term, role or leader changes.
     pub(crate) state_changed: Notify,
 }
@@ -82,6 +84,7 @@ impl Shared {
             snapshot_bytes: Cell::new(0),
             peer_info: RefCell::default(),
             joined: Cell::new(false),
+            checks_invariants: Cell::new(false),
             state_changed: Notify::new(),
         }
     }

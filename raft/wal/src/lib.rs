@@ -36,6 +36,8 @@
 //!   rejected.
 //! - Unsynced writes may be lost, but if one is lost, so are all later ones.
 //! - A rejected directory is left unchanged.
+//! - A write that no correct Raft makes, such as a second vote in one term, fails the next sync and
+//!   is never stored.
 //!
 //! Damage is never repaired by discarding data.
 
@@ -46,6 +48,7 @@ extern crate labrpc;
 mod chunks;
 mod deprecated;
 mod descriptor;
+mod entries;
 mod error;
 mod files;
 mod housekeeper;
@@ -72,6 +75,7 @@ mod write_buffer;
 mod writer;
 
 pub use descriptor::Descriptor;
+pub use entries::Entries;
 pub use error::{Fault, OpenError};
 pub use files::{Blob, FileId, Folder, RealFolder, replace};
 pub use identity::Identity;

@@ -11,7 +11,7 @@
 use crate::Descriptor;
 use crate::Fault;
 use crate::record::{KeptSnapshots, Record};
-use raft::core::{Durable, Entry, Hard, Index, Saved, Term, Write};
+use raft::core::{Change, Durable, Hard, Index, Term, Write};
 use std::collections::VecDeque;
 
 /// The state at the start of a segment.
@@ -34,10 +34,10 @@ impl Summary {
 /// A server's log metadata after all writes so far, durable or not.
 #[derive(Debug, Default)]
 pub(crate) struct LogMetadata {
-    hard: Hard,
-    kept: KeptSnapshots,
+    pub(crate) hard: Hard,
+    pub(crate) kept: KeptSnapshots,
     /// The index and term of the last entry that a snapshot covers.
-    base: (Index, Term),
+    pub(crate) base: (Index, Term),
     /// For each term among the entries after `base`, its first index and the term itself.
     terms: VecDeque<(Index, Term)>,
     /// The size of each of these entries in the log, in bytes.
@@ -47,22 +47,22 @@ pub(crate) struct LogMetadata {
 }
 
 impl LogMetadata {
-    pub(crate) fn new(saved: &Saved, snapshots: KeptSnapshots) -> LogMetadata {
-        let mut metadata = LogMetadata {
-            hard: saved.hard,
-            kept: snapshots,
-            base: saved.log.base(),
-            ..LogMetadata::default()
-        };
-        for entry in saved.log.entries() {
-            metadata.push(entry);
-        }
-        metadata
-    }
-
     /// Returns the total size in bytes of the entries that no snapshot covers.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Returns the total size in bytes of the entries after `index`.
+    pub(crate) fn bytes_after(&self, index: Index) -> u64 {
+        let count = self.last().0.saturating_sub(index) as usize;
+        self.sizes.iter().rev().take(count).copied().map(u64::from).sum()
+    }
+
+    /// Returns the lowest index after which the entries total at most `bytes`.
+    pub(crate) fn tail_start(&self, mut bytes: u64) -> Index {
+        let fits =
+            |size: &&u32| bytes.checked_sub((**size).into()).map(|rest| bytes = rest).is_some();
+        self.last().0 - self.sizes.iter().rev().take_while(fits).count() as Index
     }
 
     pub(crate) fn kept(&self) -> &KeptSnapshots {
@@ -88,11 +88,16 @@ impl LogMetadata {
     pub(crate) fn write(&mut self, write: &Write, out: &mut Vec<u8>) -> Result<(), Fault> {
         match write {
             Write::Hard(hard) => {
+                let Hard { term, vote } = self.hard;
+                if hard.term < term || (hard.term == term && vote.is_some() && hard.vote != vote) {
+                    return Err(format!("{hard:?} cannot follow {:?}", self.hard).into());
+                }
                 self.hard = *hard;
                 Record::Hard(*hard).encode(out);
             }
             Write::Log(change) => {
-                let from = change.from.clamp(self.base.0 + 1, self.last().0 + 1);
+                self.check(change)?;
+                let from = change.from;
                 // An entry replaces everything from its index on, so a separate record is needed
                 // only if there is no new entry.
                 if change.entries.is_empty() {
@@ -103,7 +108,7 @@ impl LogMetadata {
                 for (entry, index) in change.entries.iter().zip(from..) {
                     Record::Entry { index, term: entry.term, command: entry.command.as_deref() }
                         .encode(out);
-                    self.push(entry);
+                    self.push(entry.term, entry.command.as_deref());
                 }
             }
             Write::Snapshot(snap) => {
@@ -121,12 +126,11 @@ impl LogMetadata {
 
                 // From now on, a restart begins with this snapshot.
                 if self.term_at(last_entry.0) == Some(last_entry.1) {
-                    self.compact(last_entry.0);
+                    self.compact(last_entry);
                 } else {
                     Record::Reset { index: last_entry.0, term: last_entry.1 }.encode(out);
-                    (self.sizes, self.terms, self.bytes) = (VecDeque::new(), VecDeque::new(), 0);
+                    self.reset(last_entry);
                 }
-                self.base = last_entry;
             }
             // The snapshot's record already excluded the covered entries. Their segments can now be
             // deleted.
@@ -136,20 +140,38 @@ impl LogMetadata {
         Ok(())
     }
 
-    fn push(&mut self, entry: &Entry) {
+    /// Checks that a change leaves no gap, spares the snapshot, and keeps the terms in order.
+    fn check(&self, Change { from, entries }: &Change) -> Result<(), Fault> {
+        let Some(previous) = from.checked_sub(1).and_then(|index| self.term_at(index)) else {
+            let (first, last) = (self.base.0 + 1, self.last().0);
+            return Err(format!("cannot write entry {from} to a log of {first} to {last}").into());
+        };
+        if !std::iter::once(previous).chain(entries.iter().map(|entry| entry.term)).is_sorted() {
+            return Err(format!("the terms of the entries from index {from} on decrease").into());
+        }
+        Ok(())
+    }
+
+    /// Removes all entries. The log continues after `base`.
+    pub(crate) fn reset(&mut self, base: (Index, Term)) {
+        (self.base, self.sizes, self.terms, self.bytes) =
+            (base, VecDeque::new(), VecDeque::new(), 0);
+    }
+
+    pub(crate) fn push(&mut self, term: Term, command: Option<&[u8]>) {
         let index = self.base.0 + self.sizes.len() as Index + 1;
-        if self.terms.back().is_none_or(|(_, term)| *term != entry.term) {
-            self.terms.push_back((index, entry.term));
+        if self.terms.back().is_none_or(|(_, last)| *last != term) {
+            self.terms.push_back((index, term));
         }
 
         // An entry's record has a one-byte kind and three 8-byte fields before the command.
-        let size = 25 + entry.command.as_ref().map_or(0, Vec::len);
+        let size = 25 + command.map_or(0, <[u8]>::len);
         self.sizes.push_back(u32::try_from(size).unwrap_or(u32::MAX));
         self.bytes += u64::from(*self.sizes.back().unwrap_or(&0));
     }
 
     /// Truncates the log at index `from`, inclusive.
-    fn truncate(&mut self, from: Index) {
+    pub(crate) fn truncate(&mut self, from: Index) {
         let keep = (from - self.base.0 - 1) as usize;
         self.bytes -= self.sizes.drain(keep..).map(u64::from).sum::<u64>();
         while self.terms.back().is_some_and(|(first, _)| *first >= from) {
@@ -157,11 +179,12 @@ impl LogMetadata {
         }
     }
 
-    /// Removes the entries up to `index`.
-    fn compact(&mut self, index: Index) {
-        let covered = (index - self.base.0) as usize;
+    /// Removes the entries up to `base`.
+    pub(crate) fn compact(&mut self, base: (Index, Term)) {
+        let covered = self.sizes.len().min((base.0 - self.base.0) as usize);
+        self.base = base;
         self.bytes -= self.sizes.drain(..covered).map(u64::from).sum::<u64>();
-        while self.terms.get(1).is_some_and(|(first, _)| *first <= index + 1) {
+        while self.terms.get(1).is_some_and(|(first, _)| *first - 1 <= base.0) {
             self.terms.pop_front();
         }
     }

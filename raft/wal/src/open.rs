@@ -7,12 +7,13 @@
 //!
 //! A new log is never created in a directory that a server has already used.
 
+use crate::entries::{Entries, Extents};
 use crate::error::io_context;
 use crate::files::{Folder, is_full};
 use crate::identity::IdentityFile;
 use crate::metadata::LogMetadata;
 use crate::pool::{self, OpenSegment, Pool};
-use crate::record::Records;
+use crate::record::{Record, Records};
 use crate::recover::recover;
 use crate::recovery::{Damage, Recovery, Tail};
 use crate::replay::{RecoveredState, Replay};
@@ -51,7 +52,8 @@ pub(crate) struct OpenLog {
     pub(crate) pool: Arc<Pool>,
     pub(crate) writer: Writer,
     pub(crate) snapshots: Snapshots,
-    pub(crate) saved: Saved,
+    /// The state without its entries, and the entries.
+    pub(crate) saved: (Saved, Entries),
     pub(crate) metadata: LogMetadata,
     pub(crate) incarnation: u32,
     /// The highest commit index recorded in the log.
@@ -61,6 +63,7 @@ pub(crate) struct OpenLog {
 /// The result of reading all segments.
 pub(crate) struct ScannedLog {
     pub(crate) replay: Replay,
+    pub(crate) extents: Extents,
     pub(crate) tail: Tail,
     /// The segments that contain batches, each paired with the last log index before that segment.
     pub(crate) used_segments: VecDeque<(u64, Index)>,
@@ -137,7 +140,8 @@ fn create_log(
     // Write the incarnation last. While it is 0, a restart discards the partial log.
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
 
-    let saved = Saved::default();
+    let entries = Entries { folder: folder.clone(), extents: Extents::default(), base: 0 };
+    let saved = (Saved::default(), entries);
     let metadata = LogMetadata::default();
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation: 1, committed: 0 })
 }
@@ -150,7 +154,7 @@ fn resume_log(
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
-    let ScannedLog { replay, tail, used_segments, mut later_segments } =
+    let ScannedLog { replay, extents, tail, used_segments, mut later_segments } =
         scan_log(&**folder, owner.disk)?;
 
     let warn = |reason: &str| {
@@ -160,12 +164,13 @@ fn resume_log(
         );
     };
     let content = replay.finish(|snapshot| snapshots.check(snapshot), warn);
-    let RecoveredState { saved, kept } = content.map_err(|fault| OpenError::Damaged {
+    let RecoveredState { saved, metadata } = content.map_err(|fault| OpenError::Damaged {
         file: path.clone(),
         byte: None,
         what: fault,
     })?;
-    let metadata = LogMetadata::new(&saved, kept);
+    let entries = Entries { folder: folder.clone(), extents, base: metadata.base.0 };
+    let saved = (saved, entries);
 
     // Everything from here on modifies the directory.
     let incarnation = owner.incarnation.saturating_add(1);
@@ -218,8 +223,11 @@ fn resume_log(
 }
 
 /// Returns the state that a restarted server would recover, without changing anything.
-pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<Saved, OpenError> {
-    let ScannedLog { replay, .. } = scan_log(folder, snapshots.disk())?;
+pub(crate) fn read_saved(
+    folder: &Arc<dyn Folder>,
+    snapshots: &Snapshots,
+) -> Result<Saved, OpenError> {
+    let ScannedLog { replay, extents, .. } = scan_log(&**folder, snapshots.disk())?;
     let content =
         replay.finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"));
     let content = content.map_err(|fault| OpenError::Damaged {
@@ -227,7 +235,7 @@ pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<S
         byte: None,
         what: fault,
     })?;
-    Ok(content.saved)
+    Entries { folder: folder.clone(), extents, base: content.metadata.base.0 }.add_to(content.saved)
 }
 
 /// Reads all segments in order.
@@ -240,18 +248,24 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
 
     let mut read_error = None;
     let mut replay = Replay::default();
+    let mut extents = Extents::default();
     let mut used_segments = VecDeque::new();
     let segments = (*first..=*last).map_while(|number| {
         read_segment(folder, disk, number).map_err(|error| read_error = Some(error)).ok()
     });
 
     let mut on_batch = |segment: &Segment, batch: &Batch<'_>| {
+        let mut unchanged = replay.last_index();
         for (index, record) in Records(batch.records).enumerate() {
-            replay.apply(record?)?;
+            let record = record?;
+            let new_entries = Index::from(matches!(record, Record::Entry { .. }));
+            replay.apply(record)?;
+            unchanged = unchanged.min(replay.last_index() - new_entries);
             if index == 0 && batch.begin == HEAD {
                 used_segments.push_back((segment.number, replay.last_index()));
             }
         }
+        extents.add(segment, batch, unchanged, replay.last_index());
         Ok(())
     };
 
@@ -269,7 +283,7 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
     })?;
 
     let later_segments = numbers.into_iter().filter(|number| *number > tail.segment).collect();
-    Ok(ScannedLog { replay, tail, used_segments, later_segments })
+    Ok(ScannedLog { replay, extents, tail, used_segments, later_segments })
 }
 
 /// Reads a segment and checks that its header matches its name and this disk.

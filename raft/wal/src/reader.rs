@@ -30,7 +30,7 @@ impl DiskReader {
     pub fn read(&self) -> Result<Saved, OpenError> {
         // Load the commit index first, because the files can only gain entries after that.
         let committed: Index = self.committed.load(Ordering::Acquire);
-        let read = || read_saved(&*self.folder, &self.snapshots);
+        let read = || read_saved(&self.folder, &self.snapshots);
         // If the server starts a new segment during a read, the end of the old one may appear to be
         // missing. Retry.
         let mut saved = read().or_else(|_| read()).or_else(|_| read())?;

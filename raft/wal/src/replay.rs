@@ -1,53 +1,51 @@
-//! Replays log records to restore the term, the vote, the entries and the snapshots.
+//! Replays log records to restore the term, the vote, the snapshots, and the terms and sizes of the
+//! entries. Their commands stay on disk.
 //!
 //! Invariants
-//! - `entries` contains the entries after `prev_entry`, without a gap.
+//! - The entries follow the log's base without a gap.
 //! - Entries that the newest snapshot covers are kept until the end, because the older snapshot
 //!   needs them if the newest one is damaged.
 //!
 //! This module reads no files. The caller checks the snapshots.
 
+use crate::metadata::LogMetadata;
 use crate::record::{KeptSnapshots, Record};
 use crate::{Descriptor, Fault};
-use raft::core::{Entry, Hard, Index, Log, Saved, Term};
+use raft::core::{Hard, Index, Log, Saved, Term};
 
 /// The state after the records processed so far.
 #[derive(Debug, Default)]
 pub struct Replay {
-    hard: Hard,
-    kept: KeptSnapshots,
-    /// The index and term of the entry before the first of `entries`. The term is 0 if it is
-    /// unknown.
-    prev_entry: (Index, Term),
-    entries: Vec<Entry>,
+    /// The term of its base is 0 if it is unknown.
+    log: LogMetadata,
     has_records: bool,
 }
 
-/// A server's starting state, and the snapshots that it retains.
+/// A server's starting state, without its entries.
 #[derive(Default)]
 pub struct RecoveredState {
     pub(crate) saved: Saved,
-    pub(crate) kept: KeptSnapshots,
+    pub(crate) metadata: LogMetadata,
 }
 
 impl Replay {
     pub(crate) fn hard(&self) -> Hard {
-        self.hard
+        self.log.hard
     }
 
     pub(crate) fn kept(&self) -> KeptSnapshots {
-        self.kept.clone()
+        self.log.kept.clone()
     }
 
     pub(crate) fn last_index(&self) -> Index {
-        self.prev_entry.0 + self.entries.len() as Index
+        self.log.last().0
     }
 
     /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
     pub fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
             Record::SegmentStart { index, term } if !self.has_records => {
-                self.prev_entry = (index, term)
+                self.log.reset((index, term))
             }
             Record::SegmentStart { index, .. } if index != self.last_index() => {
                 let last = self.last_index();
@@ -57,17 +55,14 @@ impl Replay {
                 .into());
             }
             Record::SegmentStart { .. } | Record::Continues => {}
-            Record::Hard(hard) => self.hard = hard,
+            Record::Hard(hard) => self.log.hard = hard,
             Record::Entry { index, term, command } => {
                 self.truncate(index)?;
-                self.entries.push(Entry { term, command: command.map(<[u8]>::to_vec) });
+                self.log.push(term, command);
             }
             Record::Truncate { from } => self.truncate(from)?,
-            Record::Snapshots(snapshots) => self.kept = snapshots,
-            Record::Reset { index, term } => {
-                self.prev_entry = (index, term);
-                self.entries.clear();
-            }
+            Record::Snapshots(snapshots) => self.log.kept = snapshots,
+            Record::Reset { index, term } => self.log.reset((index, term)),
         }
 
         self.has_records = true;
@@ -80,12 +75,11 @@ impl Replay {
             return Err(format!("entry {from} does not follow entry {}", self.last_index()).into());
         }
 
-        if from <= self.prev_entry.0 {
+        if from <= self.log.base.0 {
             // The preceding entry was in a deleted segment, so a snapshot covers it.
-            self.prev_entry = (from - 1, 0);
-            self.entries.clear();
+            self.log.reset((from - 1, 0));
         }
-        self.entries.truncate((from - 1 - self.prev_entry.0) as usize);
+        self.log.truncate(from);
         Ok(())
     }
 
@@ -97,18 +91,18 @@ impl Replay {
         mut warn: impl FnMut(&str),
     ) -> Result<RecoveredState, String> {
         let mut rejection = String::new();
-        let KeptSnapshots { newest, older } = self.kept.clone();
+        let KeptSnapshots { newest, older } = self.log.kept.clone();
         // Without an older snapshot, the fallback works only if the log is complete from index 1.
         let fallbacks = [
-            (newest, self.kept.clone()),
+            (newest, self.log.kept.clone()),
             (older.clone(), KeptSnapshots { newest: older, older: None }),
         ];
 
         for (index, (snapshot, snapshots)) in fallbacks.into_iter().enumerate() {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
-            if self.prev_entry.0 > base.0 {
+            if self.log.base.0 > base.0 {
                 let reason =
-                    format!("the log is missing entries {} to {}", base.0 + 1, self.prev_entry.0);
+                    format!("the log is missing entries {} to {}", base.0 + 1, self.log.base.0);
                 return Err(if rejection.is_empty() {
                     reason
                 } else {
@@ -131,12 +125,10 @@ impl Replay {
     }
 
     fn into_state(mut self, base: (Index, Term), snapshots: KeptSnapshots) -> RecoveredState {
-        let covered = (base.0 - self.prev_entry.0).min(self.entries.len() as Index);
-        self.entries.drain(..covered as usize);
+        self.log.compact(base);
         let snap = snapshots.newest.as_ref().map(Descriptor::to_snap);
-        RecoveredState {
-            saved: Saved { hard: self.hard, snap, log: Log::after(base, self.entries) },
-            kept: snapshots,
-        }
+        self.log.kept = snapshots;
+        let saved = Saved { hard: self.log.hard, snap, log: Log::after(base, Vec::new()) };
+        RecoveredState { saved, metadata: self.log }
     }
 }

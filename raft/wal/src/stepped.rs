@@ -32,8 +32,10 @@ impl SteppedLog {
         identity: &Identity,
         options: &Options,
     ) -> Result<(SteppedLog, Saved), OpenError> {
-        let OpenLog { pool, writer, snapshots, saved, metadata, committed, .. } =
-            open(&folder, identity, options)?;
+        let OpenLog {
+            pool, writer, snapshots, saved: (saved, entries), metadata, committed, ..
+        } = open(&folder, identity, options)?;
+        let saved = entries.add_to(saved)?;
 
         let (housekeeper, to_housekeeper) = mpsc::channel();
         let log = LogThread {

@@ -18,7 +18,7 @@ use crate::space::SpaceGauge;
 use crate::tasks::Tasks;
 use crate::thread::{LogThread, Request};
 use crate::write_buffer::WriteBuffer;
-use crate::{DiskReader, Identity, OpenError, Snapshots, Space};
+use crate::{DiskReader, Entries, Identity, OpenError, Snapshots, Space};
 use labrpc::{Host, LocalBoxFuture};
 use raft::core::{Durable, Index, Saved, Write};
 use raft::storage::Store;
@@ -44,7 +44,7 @@ pub struct Wal {
 
 struct Inner {
     write_buffer: RefCell<WriteBuffer>,
-    saved: RefCell<Option<Saved>>,
+    saved: RefCell<Option<(Saved, Entries)>>,
     snapshots: Snapshots,
     space_gauge: Arc<SpaceGauge>,
     incarnation: u32,
@@ -194,6 +194,31 @@ impl Wal {
         Ok(Wal { inner })
     }
 
+    /// Like [`load`](Store::load), but leaves the entries on disk, so that the log need not fit in
+    /// memory. Read them before the first write.
+    ///
+    /// # Panics
+    /// Panics if the state has already been loaded.
+    pub fn load_lazily(&mut self) -> (Saved, Entries) {
+        self.inner.saved.take().expect("a server loads its log only once")
+    }
+
+    /// Returns the index of the last entry, durable or not.
+    pub fn last_index(&self) -> Index {
+        self.inner.write_buffer.borrow().metadata.last().0
+    }
+
+    /// Returns the size in bytes of the entries after `index`. Takes a step for each of them.
+    pub fn bytes_after(&self, index: Index) -> u64 {
+        self.inner.write_buffer.borrow().metadata.bytes_after(index)
+    }
+
+    /// Returns the lowest index after which the entries total at most `bytes`, but at least the
+    /// snapshot's. Takes a step for each of those entries.
+    pub fn tail_start(&self, bytes: u64) -> Index {
+        self.inner.write_buffer.borrow().metadata.tail_start(bytes)
+    }
+
     /// Returns the number of times the directory has been opened: 1 on the first start.
     pub fn incarnation(&self) -> u32 {
         self.inner.incarnation
@@ -251,9 +276,11 @@ impl Wal {
 
 impl Store for Wal {
     /// # Panics
-    /// Panics if called twice, because the first call moves the log out.
+    /// Panics if called twice, because the first call moves the log out, or if the disk has failed
+    /// since the directory was opened.
     fn load(&mut self) -> Saved {
-        self.inner.saved.take().expect("a server loads its log only once")
+        let (saved, entries) = self.load_lazily();
+        entries.add_to(saved).unwrap_or_else(|error| panic!("cannot load the log: {error}"))
     }
 
     fn write(&mut self, write: Write) -> Durable {

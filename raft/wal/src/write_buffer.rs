@@ -39,6 +39,15 @@ impl WriteBuffer {
     /// Updates the commit index. Returns whether the log thread can be notified immediately. If
     /// not, the committed entries may still be in this buffer, and the next job carries the index.
     pub(crate) fn commit(&mut self, index: Index) -> bool {
+        let last = self.metadata.last().0;
+        if index > last {
+            let fault = format!("entry {index} is committed, but the log ends at index {last}");
+            self.fault.get_or_insert(fault.into());
+        }
+        if self.fault.is_some() {
+            return false;
+        }
+
         let has_advanced = index > self.committed;
         self.committed = self.committed.max(index);
         has_advanced && self.bytes.len() == BATCH_HEADER_BYTES

@@ -1,7 +1,7 @@
 //! Tests how the log handles disk failures, full disks and lost snapshots.
 
 use super::server::{TestServer, open_log, options, state_at};
-use raft::core::{Change, Entry, Write};
+use raft::core::{Change, Entry, Hard, Server, Write};
 use raft_wal::Folder;
 use raft_wal::memory::MemoryDisk;
 use raft_wal::{Descriptor, Options};
@@ -238,6 +238,26 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
             (saved.log.base().0, saved.log.last_index()),
             (if damaged { 30 } else { 60 }, 90)
         );
+    }
+}
+
+#[test]
+fn a_write_that_breaks_an_invariant_is_never_stored() {
+    let vote = |term, server| Write::Hard(Hard { term, vote: Some(Server(server)) });
+    let older = Write::Log(Change { from: 91, entries: vec![Entry { term: 0, command: None }] });
+    let writes = [vote(1, 1), vote(2, 2), entry(92, 1), entry(60, 1), older];
+    for write in writes.map(Some).into_iter().chain([None]) {
+        let (disk, _) = two_snapshots();
+        let (mut wal, _) = open_log(&disk, &options()).expect("the log opens");
+        wal.write(&vote(2, 1));
+        wal.sync().expect("the disk works");
+        match &write {
+            Some(write) => _ = wal.write(write),
+            None => wal.commit(91),
+        }
+        assert!(wal.sync().is_err(), "{write:?}");
+        let (_, saved) = open_log(&disk, &options()).expect("the log is intact");
+        assert_eq!((Write::Hard(saved.hard), saved.log.last_index()), (vote(2, 1), 90));
     }
 }
 

@@ -1,0 +1,116 @@
+//! Reads the entries of a recovered log, about a megabyte at a time.
+//!
+//! Decision: recovery notes only where the entries are, and they are read again afterwards. The log
+//! on disk can be several times as large as the service's state, and only its end says which
+//! entries count. Rejected: keeping all of them in memory until then.
+
+use crate::error::io_context;
+use crate::files::Folder;
+use crate::record::{Record, Records};
+use crate::segment::{Batch, Segment};
+use crate::{OpenError, pool};
+use raft::core::{Entry, Index, Log, Saved};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The size at which an extent takes no more batches.
+const EXTENT_BYTES: usize = 1 << 20;
+
+/// Consecutive batches in one segment.
+struct Extent {
+    segment: u64,
+    salt: u64,
+    bytes: Range<usize>,
+    /// Its entries after this index have been removed or replaced.
+    last: Index,
+}
+
+/// Where the batches are that recovery has accepted.
+#[derive(Default)]
+pub(crate) struct Extents(Vec<Extent>);
+
+impl Extents {
+    /// Adds a batch that left the log unchanged up to `unchanged`, and made it end at `last`.
+    pub(crate) fn add(
+        &mut self,
+        segment: &Segment,
+        batch: &Batch<'_>,
+        unchanged: Index,
+        last: Index,
+    ) {
+        for extent in self.0.iter_mut().rev().take_while(|extent| extent.last > unchanged) {
+            extent.last = unchanged;
+        }
+        let continued = self.0.pop_if(|extent| {
+            (extent.segment, extent.bytes.end) == (segment.number, batch.begin)
+                && extent.bytes.len() < EXTENT_BYTES
+        });
+        let bytes = continued.map_or(batch.begin, |extent| extent.bytes.start)..batch.end;
+        self.0.push(Extent { segment: segment.number, salt: segment.salt, bytes, last });
+    }
+}
+
+/// The entries after the snapshot, which are still on disk.
+pub struct Entries {
+    pub(crate) folder: Arc<dyn Folder>,
+    pub(crate) extents: Extents,
+    /// The last index that the snapshot covers.
+    pub(crate) base: Index,
+}
+
+impl Entries {
+    /// Passes each entry to `visit`, in order.
+    ///
+    /// # Errors
+    /// Returns an error if a segment cannot be read, or has changed since recovery.
+    pub fn read(self, mut visit: impl FnMut(Index, Entry)) -> Result<(), OpenError> {
+        let mut last = self.base;
+        for extent in &self.extents.0 {
+            if extent.last <= last {
+                continue;
+            }
+            let name = pool::file_name(extent.segment);
+            let path = self.folder.path(&name);
+            let (offset, length) = (extent.bytes.start as u64, extent.bytes.len() as u64);
+            let bytes = self.folder.open(&name).and_then(|file| file.read_at(offset, length));
+            let bytes = bytes.map_err(io_context("read", &path))?;
+
+            let part = Segment { number: extent.segment, salt: extent.salt, bytes };
+            let entries = entries_in(&part, last, extent.last).ok_or_else(|| {
+                let what = "the segment changed while it was being read".to_owned();
+                OpenError::Damaged { file: path, byte: Some(offset), what }
+            })?;
+            for entry in entries {
+                last += 1;
+                visit(last, entry);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `saved`, whose log is empty, with all entries.
+    pub(crate) fn add_to(self, saved: Saved) -> Result<Saved, OpenError> {
+        let mut entries = Vec::new();
+        self.read(|_, entry| entries.push(entry))?;
+        Ok(Saved { log: Log::after(saved.log.base(), entries), ..saved })
+    }
+}
+
+/// Returns the entries `after + 1..=last` of an extent, or `None` if it is damaged.
+fn entries_in(part: &Segment, after: Index, last: Index) -> Option<Vec<Entry>> {
+    let mut entries = Vec::new();
+    let mut offset = 0;
+    while offset < part.bytes.len() {
+        let batch = part.batch_at(offset)?;
+        for record in Records(batch.records) {
+            if let Record::Entry { index, term, command } = record.ok()?
+                && (after + 1..=last).contains(&index)
+            {
+                entries.truncate((index - after - 1) as usize);
+                entries.push(Entry { term, command: command.map(<[u8]>::to_vec) });
+            }
+        }
+        offset = batch.end;
+    }
+    (entries.len() as Index == last - after).then_some(entries)
+}
