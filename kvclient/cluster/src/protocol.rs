@@ -176,10 +176,10 @@ pub enum NodeError {
     /// The operation exceeds the size limit. Contains a message with the limit.
     #[error("{0}")]
     TooLarge(String),
-    /// The leader's disk is nearly full.
+    /// The leader's disk is nearly full, or the data has reached a server's memory quota.
     #[error(
-        "the server's disk is nearly full. Writes are rejected until space is freed; reads still \
-         work"
+        "the store is full: its disk is nearly full, or its data has reached the memory quota. \
+         Reads and deletes still work. Delete keys and then run `kv compact`, or add space"
     )]
     NoSpace,
     /// The server is overloaded.
@@ -310,6 +310,16 @@ pub struct Check {
     pub problem: Option<String>,
     /// Whether the problem is only a warning, so the server can still serve requests.
     pub harmless: bool,
+}
+
+impl Check {
+    /// The name of the check that fails while the data has reached the server's memory quota.
+    pub const MEMORY: &str = "memory";
+
+    /// Whether this check has the given name and reports a problem.
+    pub fn fails(&self, name: &str) -> bool {
+        self.name == name && self.problem.is_some()
+    }
 }
 
 /// The store's response to a request, or why the request did not reach it.

@@ -6,11 +6,11 @@
 
 use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
 use crate::handshake::{self, ClientExtension, Purpose};
-use crate::protocol::{ClientIdLease, NodeRpcClient, NodeStatus};
+use crate::protocol::{Check, ClientIdLease, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::tls::Tls;
 use futures::FutureExt;
-use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response};
+use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::{KvError, Patience};
 use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Connector, Stream};
@@ -79,7 +79,8 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns the outer error without sending the write if the first server is unavailable or runs
-    /// an earlier version. Use a [client](Cluster::client) then.
+    /// an earlier version. Use a [client](Cluster::client) then. If the store has reached its
+    /// memory quota, the write is not applied either, and the reason is [`NodeError::NoSpace`].
     pub async fn write_once(
         &self,
         call: &KvCall,
@@ -122,6 +123,13 @@ impl Cluster {
             let reason = response.err().iter().map(describe_rpc_error).collect();
             return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
         };
+        if let Ok(Response::Refused { why: Refusal::Busy, taken: false }) = response
+            && let Ok(checks) = node.checks(context()).await
+            && checks.iter().any(|check| check.fails(Check::MEMORY))
+        {
+            let reason = NodeError::NoSpace.to_string();
+            return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
+        }
         let may_be_applied = match response {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {

@@ -86,6 +86,9 @@ impl Requester {
         let deadline = Instant::now() + self.timeout;
         let outcome = match self.cluster.write_once(&call, self.timeouts()).await {
             Ok(outcome) => outcome?,
+            Err(error) if error.to_string().contains(&NodeError::NoSpace.to_string()) => {
+                return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
+            }
             Err(error) => {
                 let mut client = self.client_until(deadline, Some(error.to_string())).await?;
                 let outcome = client.operate(call.clone()).await?;

@@ -86,6 +86,8 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
         .find(is_leader)
         .and_then(|report| report.status.as_ref())
         .is_some_and(|status| status.disk.nearly_full);
+    let is_over_quota =
+        reports.iter().flat_map(|report| &report.checks).any(|check| check.fails(Check::MEMORY));
     let health = cluster_health(&voters);
     let tolerated_failures = health.tolerance(voters.len()).unwrap_or(0);
     match leader {
@@ -93,6 +95,9 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
             "the cluster is not accepting writes: the leader, {leader}, is almost out of disk \
              space, and no other server has more"
         ))),
+        Some(_) if running >= majority && is_over_quota => Err(Failure::Cluster(
+            "the cluster is not accepting writes: its data has reached the memory quota".to_owned(),
+        )),
         Some(leader) if running >= majority => {
             if !as_json {
                 let tolerance = match tolerated_failures {
@@ -176,8 +181,10 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
         .iter()
         .map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, fetch_checks(node)));
     let checks = join_all(requests).await.into_iter().flatten().flatten().flatten();
-    let severe_problems: BTreeSet<String> =
-        checks.filter(|check| !check.harmless).filter_map(|check| check.problem).collect();
+    let severe_problems: BTreeSet<String> = checks
+        .filter(|check| !check.harmless || check.fails(Check::MEMORY))
+        .filter_map(|check| check.problem)
+        .collect();
     severe_problems.into_iter().fold(reason, |reason, problem| format!("{reason}\n{problem}"))
 }
 

@@ -67,6 +67,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes because its disk is nearly full"
           description: Free up disk space. The server will then resume accepting writes automatically.
+      - alert: MemoryQuotaNearlyReached
+        expr: kv_data_bytes > 0.9 * (kv_memory_quota_bytes > 0)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: the data takes more than 90% of the memory quota, at which writes are rejected"
+          description: Delete keys and then run `kv compact`, or raise the quota.
       - alert: FollowerFarBehind
         expr: raft_replication_lag > 100000
         for: 10m

@@ -219,7 +219,7 @@ fn option(setting: &Setting) -> Arg {
         Kind::Addresses => "ADDRESSES",
         Kind::Hosts => "HOSTS",
         Kind::Duration => "TIME",
-        Kind::Size => "SIZE",
+        Kind::Size | Kind::SizeOrOff => "SIZE",
         Kind::Number => "COUNT",
         Kind::Switch => "BOOL",
         Kind::Level => "LEVEL",

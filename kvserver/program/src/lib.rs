@@ -10,6 +10,7 @@ mod dev;
 mod health;
 mod identity;
 mod log;
+mod memory;
 mod open;
 mod recover;
 mod restore;

@@ -54,6 +54,9 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     for warning in plan.warnings.iter().chain(&file_limit_warning) {
         tracing::warn!("{warning}");
     }
+    if let Some(quota) = plan.server.memory_quota {
+        tracing::info!("the memory quota is {}", bytesize::ByteSize(quota).display().iec());
+    }
     if let Some(name) = &plan.alias {
         tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
     }

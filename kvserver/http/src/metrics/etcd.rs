@@ -122,6 +122,7 @@ impl EtcdMetrics {
         mut registry: Registry,
         status: &NodeStatus,
         store: &Store,
+        quota: Option<u64>,
     ) -> String {
         let is_learner =
             status.members.iter().any(|member| member.server == status.server && !member.votes);
@@ -155,8 +156,8 @@ impl EtcdMetrics {
             ),
             (
                 "server_quota_backend_bytes",
-                "Size of the data plus free disk space",
-                store.bytes() + status.disk.free_bytes,
+                "Memory quota, or the size of the data plus free disk space if that is less",
+                (store.bytes() + status.disk.free_bytes).min(quota.unwrap_or(u64::MAX)),
             ),
             (
                 "mvcc_db_total_size_in_bytes",

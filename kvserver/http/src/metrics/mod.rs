@@ -40,6 +40,12 @@ pub struct Metrics {
     /// 1 while authentication is enabled. The listeners then accept clients without a certificate,
     /// who must log in.
     pub auth_enabled: Gauge,
+    /// The size of the data in bytes, including its history.
+    pub data_bytes: Gauge,
+    /// The memory quota in bytes; 0 without one.
+    pub memory_quota: Gauge,
+    /// 1 while the data has reached the memory quota.
+    pub memory_quota_reached: Gauge,
     /// Elections started by this server.
     pub elections: Counter,
     /// Number of servers that can fail, in any combination, before the cluster can no longer write.
@@ -91,6 +97,9 @@ impl Default for Metrics {
             applied: ByCommand::default(),
             etcd: EtcdMetrics::default(),
             auth_enabled: Gauge::default(),
+            data_bytes: Gauge::default(),
+            memory_quota: Gauge::default(),
+            memory_quota_reached: Gauge::default(),
             elections: Counter::default(),
             failure_tolerance: Gauge::default(),
             leader_changes: Counter::default(),
@@ -118,6 +127,12 @@ impl Metrics {
             "Whether authentication is enabled",
             self.auth_enabled.clone(),
         );
+        let help = "Size of the data in bytes, including its history";
+        registry.register("kv_data_bytes", help, self.data_bytes.clone());
+        let help = "Size of the data at which writes are rejected; 0 without a quota";
+        registry.register("kv_memory_quota_bytes", help, self.memory_quota.clone());
+        let help = "Whether writes are rejected because the data has reached the memory quota";
+        registry.register("kv_memory_quota_reached", help, self.memory_quota_reached.clone());
         // The library appends `_total` to the names of counters.
         registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
         registry.register(
@@ -241,7 +256,9 @@ impl Metrics {
             help,
             self.apply.clone(),
         );
-        self.etcd.render(shared_registry, status, store) + &self.render_as(Format::Text, status)
+        let quota = Some(self.memory_quota.get().unsigned_abs()).filter(|quota| *quota > 0);
+        self.etcd.render(shared_registry, status, store, quota)
+            + &self.render_as(Format::Text, status)
     }
 
     /// Returns all metrics as text. `status` is the server's current status.

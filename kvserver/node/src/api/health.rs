@@ -6,7 +6,6 @@ use crate::peers::address_book::Stage;
 use crate::peers::connections::{JUST_STARTED_REASON, Peers};
 use crate::requests::router::Router;
 use crate::storage::cluster_files::format_servers;
-use bytesize::ByteSize;
 use kv_cluster::protocol::{Check, Disk, Member, NodeStatus};
 use kvclient::remote::Handlers;
 use raft::core::{Role, Server};
@@ -46,6 +45,7 @@ impl Health {
         let state = raft.state();
         let progress = raft.heard();
         let space = wal.space();
+        server.capacity.report(server.data_bytes());
         let is_leader = state.role == Role::Leader;
         let members = raft.members();
 
@@ -101,11 +101,15 @@ impl Health {
             problem,
             harmless: false,
         };
+        let engine = &self.router.engine;
+        let memory_problem = engine.capacity.memory_problem(engine.data_bytes());
         let mut checks = vec![
             check("cluster", self.membership_problem()),
             check("leader", self.leader_problem()),
             check("log", self.lag_problem()),
-            check("disk", self.disk_problem()),
+            check("disk", engine.capacity.disk_problem()),
+            // All servers fill up together, and must stay reachable for deletes.
+            Check { harmless: true, ..check(Check::MEMORY, memory_problem) },
         ];
 
         checks.extend(self.check_certificate());
@@ -123,8 +127,11 @@ impl Health {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
 
-            let checks =
-                self.checks().into_iter().filter_map(|check| Some((check.name, check.problem?)));
+            let engine = &self.router.engine;
+            engine.capacity.report(engine.data_bytes());
+            let is_unreported = |check: &Check| !matches!(&*check.name, "disk" | Check::MEMORY);
+            let checks = self.checks().into_iter().filter(is_unreported);
+            let checks = checks.filter_map(|check| Some((check.name, check.problem?)));
             let problems: BTreeMap<String, String> = checks.collect();
             failure_counts.retain(|name, _| problems.contains_key(name));
             for (name, problem) in problems {
@@ -134,6 +141,28 @@ impl Health {
                     tracing::warn!("{problem}");
                 }
             }
+        }
+    }
+
+    /// Makes the leader refuse writes while another server, which must store them too, has reached
+    /// its quota.
+    pub(crate) async fn watch_quotas(self: Rc<Self>) {
+        let engine = &self.router.engine;
+        let capacity = &engine.capacity;
+        loop {
+            let commit_index = engine.raft().state().commit_index;
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let bytes = engine.data_bytes();
+            let is_asking = engine.raft().get_state().1 && bytes > 0;
+            let alarms =
+                if is_asking { self.peers.alarms(&[Check::MEMORY]).await } else { Vec::new() };
+            // A lagging server may still have data that has been deleted.
+            let progress = engine.raft().heard();
+            let is_current =
+                |server| progress.get(server).is_some_and(|peer| peer.matched >= commit_index);
+            // Remembering a size lets writes resume as soon as the data shrinks.
+            let quota = capacity.peer_quota.get().unwrap_or(bytes.max(engine.data_bytes()));
+            capacity.peer_quota.set(alarms.iter().any(is_current).then_some(quota));
         }
     }
 
@@ -204,18 +233,6 @@ impl Health {
         let lag = engine.meter.caught_up_at.get().unwrap_or(self.started_at).elapsed();
         (lag > MAX_LAG_TIME).then(|| {
             format!("this server has been lagging behind the commit index for {} s", lag.as_secs())
-        })
-    }
-
-    fn disk_problem(&self) -> Option<String> {
-        let wal = &self.router.engine.wal;
-        wal.space().low.then(|| {
-            format!(
-                "the disk is nearly full: {} will accept writes again once another {} is free. \
-                 Delete keys and run `kv compact`, or free disk space",
-                self.peers.me,
-                ByteSize(wal.missing_bytes()).display().iec()
-            )
         })
     }
 

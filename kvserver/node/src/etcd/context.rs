@@ -7,7 +7,7 @@ use crate::etcd::status::Status;
 use crate::replication::Replica;
 use crate::requests::node_machine::NodeMachine;
 use kv_cluster::auth::Credentials;
-use kv_cluster::protocol::{Consistency, NodeRpc, NodeStatus};
+use kv_cluster::protocol::{Check, Consistency, NodeRpc, NodeStatus};
 use kv_http::metrics::MethodMetrics;
 use kv_store::auth::Caller;
 use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
@@ -32,10 +32,14 @@ impl Session {
         if self.node.admission.tls.is_some() { "https" } else { "http" }
     }
 
-    /// Returns the servers that report a nearly full disk.
-    pub(super) async fn full_disks(&self) -> Vec<Server> {
-        let this_server = self.node.router.engine.wal.space().low.then_some(self.node.settings.me);
-        this_server.into_iter().chain(self.node.health.peers.full_disks().await).collect()
+    /// Returns the servers that report a nearly full disk, or have reached their memory quota.
+    pub(super) async fn full_servers(&self) -> Vec<Server> {
+        const CHECKS: [&str; 2] = ["disk", Check::MEMORY];
+        let health = &self.node.health;
+        let is_full =
+            health.checks().iter().any(|check| CHECKS.iter().any(|name| check.fails(name)));
+        let this_server = is_full.then_some(self.node.settings.me);
+        this_server.into_iter().chain(health.peers.alarms(&CHECKS).await).collect()
     }
 
     /// Returns the known etcd client URLs of all servers.

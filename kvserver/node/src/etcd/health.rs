@@ -25,7 +25,7 @@ impl ServerContext {
     pub(crate) async fn health(&self, query: &str) -> (StatusCode, String) {
         let has_parameter = |name, value| query_values(query, name).any(|actual| actual == value);
         let problem = if !has_parameter("exclude", "NOSPACE")
-            && !self.session.full_disks().await.is_empty()
+            && !self.session.full_servers().await.is_empty()
         {
             Some("ALARM NOSPACE".to_owned())
         } else if has_parameter("serializable", "true") {

@@ -18,7 +18,7 @@ use raftlab_types::Server;
 pub(crate) const VERSION: &str = "3.5.30";
 /// The version of the cluster, which has no patch level.
 pub(crate) const CLUSTER_VERSION: &str = "3.5.0";
-/// The alarm for a full disk.
+/// The alarm for a full disk or a reached memory quota.
 const NO_SPACE: i32 = 1;
 
 impl ServerContext {
@@ -27,7 +27,7 @@ impl ServerContext {
         let is_learner =
             status.members.iter().any(|member| member.server == self.me && !member.votes);
         let no_leader = status.leader.is_none().then(|| "etcdserver: no leader".to_owned());
-        let full_servers = self.session.full_disks().await.into_iter();
+        let full_servers = self.session.full_servers().await.into_iter();
         let alarms = full_servers.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
         let bytes = self.with_store(Store::bytes)? as i64;
 
@@ -45,20 +45,20 @@ impl ServerContext {
         })
     }
 
-    /// A full disk is the only alarm. It clears automatically when space is available again.
+    /// NOSPACE is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
         self.authorize(if request.action == 0 { Requirement::Login } else { Requirement::Root })
             .await?;
         if request.action == 1 {
             return Err(Status::unsupported(
                 "alarms cannot be changed by clients: the server raises NOSPACE while its disk is \
-                 nearly full",
+                 nearly full or its data has reached the memory quota",
             ));
         }
 
-        let wants_disk_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
+        let wants_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
         let full_servers =
-            if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
+            if wants_alarms { self.session.full_servers().await } else { Vec::new() };
         let alarm_for = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
         Ok(AlarmResponse {
             header: self.current_header(),

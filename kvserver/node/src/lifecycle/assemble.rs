@@ -23,6 +23,7 @@ use crate::peers::disks::Disks;
 use crate::peers::peer_rpc::{PeerRpc, PeerService};
 use crate::peers::roster::Roster;
 use crate::replication::{ReplicaRpc, StoreMachine, StoreRpc};
+use crate::requests::capacity::Capacity;
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::NodeHooks;
 use crate::requests::node_machine::{Epoch, NodeMachine};
@@ -71,8 +72,13 @@ pub(super) fn assemble(
     let fileless_snapshot =
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let next_snapshot = NextSnapshot(Rc::new(RefCell::new(snapshot)));
-    let backend = start_backend(&caller, host.clone(), store, next_snapshot.clone(), &wal)?;
-    let engine = Engine { backend, meter, wal };
+    let capacity = Rc::new(Capacity::new(&settings, wal.clone(), meter.metrics.clone()));
+    let backend = start_backend(&caller, host.clone(), store, next_snapshot.clone(), &capacity)?;
+    let engine = Engine { backend, meter, wal, capacity };
+    // A trace is left to the judge, and a lesson breaks Raft's rules on purpose.
+    if settings.trace.is_none() && settings.raft_config([]).unsafe_mode.is_none() {
+        engine.raft().check_invariants();
+    }
     // Cannot fail: nothing else sets it.
     let _ = admission.raft.set(engine.raft().clone());
 
@@ -172,7 +178,7 @@ fn start_backend(
     host: Rc<dyn Host>,
     store: NodeStore,
     next_snapshot: NextSnapshot,
-    wal: &Wal,
+    capacity: &Rc<Capacity>,
 ) -> Result<Backend, StartError> {
     let settings = caller.settings;
     let me = settings.me;
@@ -199,8 +205,15 @@ fn start_backend(
             };
 
             let connections = caller.store_connections();
-            let store =
-                StoreServer::start(host, me, connections, config, store, machine, wal.clone())?;
+            let store = StoreServer::start(
+                host,
+                me,
+                connections,
+                config,
+                store,
+                machine,
+                capacity.clone(),
+            )?;
 
             // A leader's handshake precedes its messages. The disk history in it is as new as the
             // calls.
@@ -285,6 +298,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
 
     host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
     host.spawn(Box::pin(members.clone().watch_space()));
+    host.spawn(Box::pin(health.clone().watch_quotas()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));
     host.spawn(Box::pin(peers.clone().gossip()));

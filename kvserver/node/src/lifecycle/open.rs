@@ -2,7 +2,7 @@
 
 use crate::error::{StartError, failed_to};
 use crate::membership::join;
-use crate::membership::migration::{has_migrated, record_migration};
+use crate::membership::migration::record_migration;
 use crate::peers::address_book::{AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{read_cluster, require_snapshot};
@@ -14,7 +14,6 @@ use crate::storage::replay::{NodeStore, replay_committed};
 use crate::storage::stored_backup::remove_backup;
 use kv_http::metrics::Metrics;
 use raft::core::{Index, Saved, Server, Snap};
-use raft::storage::Store;
 use raft_wal::Wal;
 use std::sync::Arc;
 
@@ -38,10 +37,10 @@ pub(super) async fn open(
     origin::check(dir, settings)?;
 
     let mut wal = dir.open_log(settings)?;
-    let saved = wal.load();
-    let is_unused = saved == Saved::default();
+    let (saved, entries) = wal.load_lazily();
+    let last_index = wal.last_index();
+    let is_unused = saved == Saved::default() && last_index == 0;
     // A stored term alone does not determine the service.
-    let last_index = saved.log.last_index();
     let has_entries = saved.snap.is_some() || last_index > 0;
 
     if has_entries {
@@ -79,15 +78,17 @@ pub(super) async fn open(
         None
     };
 
+    let (store, snapshot) =
+        replay_committed(wal.clone(), (saved, entries), settings, Meter::new(metrics))
+            .map_err(failed_to("read the snapshot and the log"))?;
+    let has_migrated = (1..=wal.committed_at_open()).contains(&store.migration_index.get());
+
     // Determine the service.
     let known_service = initial.as_ref().map(|initial| initial.service);
     let known_service = known_service.or(stored_cluster.as_ref().map(|(_, service)| *service));
     let known_service = known_service.or(has_entries.then_some(Service::Lab));
     let mut service = Service::choose(settings.service, known_service, peer_service);
-    if service == Service::Lab
-        && (peer_service == Some(Service::Store)
-            || has_migrated(&saved.log, wal.committed_at_open()))
-    {
+    if service == Service::Lab && (peer_service == Some(Service::Store) || has_migrated) {
         service = Service::Store;
         let stored_cluster = stored_cluster.filter(|_| initial.is_none());
         record_migration(dir, stored_cluster)
@@ -98,13 +99,6 @@ pub(super) async fn open(
     let address_book =
         AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
-
-    // To check a trace, the judge needs a file for every snapshot.
-    let trailing_entries =
-        if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
-    let (store, snapshot) =
-        replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
-            .map_err(failed_to("read the snapshot"))?;
 
     Ok(OpenedState { wal, address_book, store, snapshot, last_index })
 }

@@ -24,7 +24,6 @@ use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::write_cluster;
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::FIRST_REVISION;
-use crate::storage::replay::migration_entry_index;
 use futures::future::join_all;
 use kv_cluster::describe_rpc_error;
 use kv_cluster::protocol::NodeError;
@@ -32,7 +31,7 @@ use kv_store::Revision;
 use kvclient::protocol::{KvCall, Op};
 use kvserver::Machine;
 use labrpc::context;
-use raft::core::{Index, Log, Server};
+use raft::core::{Index, Server};
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
@@ -47,11 +46,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a server keeps running after it learns that the migration entry is committed, so that
 /// the other servers find out too and clients get their responses.
 const GRACE_PERIOD: Duration = Duration::from_millis(200);
-
-/// Whether the committed part of the log contains the migration entry.
-pub(crate) fn has_migrated(log: &Log, commit_index: Index) -> bool {
-    (1..=commit_index).contains(&migration_entry_index(log))
-}
 
 /// Records that this server runs the store from now on. `stored_cluster` is `None` if the data
 /// directory has no cluster information yet.

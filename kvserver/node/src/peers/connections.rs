@@ -100,11 +100,12 @@ impl Peers {
         timeout(RESPONSE_TIMEOUT, self.get(server).ok()?.node.status(context())).await.ok()?.ok()
     }
 
-    /// Returns the other members that report a nearly full disk.
-    pub(crate) async fn full_disks(&self) -> Vec<Server> {
-        let requests = self.members().map(async |(server, _)| {
-            let status = timeout(RESPONSE_TIMEOUT / 2, self.status(server)).await.ok()??;
-            status.disk.nearly_full.then_some(server)
+    /// Returns the other members on which one of these health checks fails.
+    pub(crate) async fn alarms(&self, names: &[&str]) -> Vec<Server> {
+        let requests = self.members().map(async |(server, peer)| {
+            let checks =
+                timeout(RESPONSE_TIMEOUT / 2, peer.node.checks(context())).await.ok()?.ok()?;
+            names.iter().any(|name| checks.iter().any(|check| check.fails(name))).then_some(server)
         });
         join_all(requests).await.into_iter().flatten().collect()
     }

@@ -6,8 +6,8 @@ pub enum RequestError {
     /// The request was not applied.
     #[error("no leader with a quorum accepted the request in time. It was not applied; retry it")]
     NoLeader,
-    /// The leader's disk is nearly full.
-    #[error("the leader's disk is nearly full. Writes are rejected until space is freed")]
+    /// The leader's disk is nearly full, or the data has reached a memory quota.
+    #[error("the store is full. Writes are rejected until space is freed")]
     NoSpace,
     /// The request may or may not take effect.
     #[error(

@@ -70,8 +70,10 @@ pub struct Shared<M: Machine> {
     state: RefCell<State<M>>,
     /// Notifies tasks that are waiting for this server to execute more entries.
     executed: Notify,
-    /// Checks whether there is disk space for a command while this server is the leader.
-    space_check: OnceCell<CommandCheck>,
+    /// Checks whether there is space for a command while this server is the leader.
+    space_check: OnceCell<SpaceCheck<M>>,
+    /// Checks, given the commit index, whether all requests must wait for the log to shrink.
+    backlog_check: OnceCell<Box<dyn Fn(Index) -> bool>>,
     /// Checks whether a command must stay out of the log for the moment.
     delay_check: OnceCell<CommandCheck>,
     /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because
@@ -85,6 +87,7 @@ pub struct Shared<M: Machine> {
 }
 
 type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
+type SpaceCheck<M> = Box<dyn Fn(&M, &[u8]) -> bool>;
 
 struct State<M: Machine> {
     log: Log<M>,
@@ -209,6 +212,7 @@ impl<M: Machine> Replica<M> {
             state: RefCell::new(state),
             executed: Notify::new(),
             space_check: OnceCell::new(),
+            backlog_check: OnceCell::new(),
             delay_check: OnceCell::new(),
             confirms_by_entries: Cell::new(false),
             reads,
@@ -235,11 +239,16 @@ impl<M: Machine> Replica<M> {
         self.raft.get().expect("Raft is set before the server handles requests")
     }
 
-    /// Sets the function that decides whether this server, as the leader, has disk space for a
-    /// command. Only the first call has an effect.
-    pub fn set_space_check(&self, has_space: impl Fn(&[u8]) -> bool + 'static) {
-        // Fails if the function is already set.
+    /// Sets the functions that decide whether this server, as the leader, has space for a command,
+    /// and whether requests must wait. Only the first call has an effect.
+    pub(crate) fn set_space_checks(
+        &self,
+        has_space: impl Fn(&M, &[u8]) -> bool + 'static,
+        has_backlog: impl Fn(Index) -> bool + 'static,
+    ) {
+        // Fails if the functions are already set.
         let _ = self.space_check.set(Box::new(has_space));
+        let _ = self.backlog_check.set(Box::new(has_backlog));
     }
 
     /// Sets the function that decides whether this server, as the leader, turns a command away for

@@ -15,7 +15,7 @@ pub enum NotAccepted {
     NotLeader,
     /// The server did not respond, and may have accepted the entry.
     Unknown,
-    /// The leader has no disk space for the entry.
+    /// The leader has no disk space or memory for the entry.
     NoSpace,
 }
 

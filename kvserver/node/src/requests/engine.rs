@@ -5,6 +5,7 @@
 //! store](crate::membership::migration).
 
 use crate::replication::RequestError;
+use crate::requests::capacity::Capacity;
 use crate::requests::store_server::StoreServer;
 use crate::storage::data_view::DataView;
 use crate::storage::meter::Meter;
@@ -34,6 +35,7 @@ pub(crate) struct Engine {
     pub(crate) backend: Backend,
     pub(crate) meter: Rc<Meter>,
     pub(crate) wal: Wal,
+    pub(crate) capacity: Rc<Capacity>,
 }
 
 impl Engine {
@@ -57,6 +59,14 @@ impl Engine {
         match &self.backend {
             Backend::Store(server) => server.replica.with_machine(|machine| f(machine.view())),
             Backend::Lab(server) => server.with_machine(|machine, _| f(machine)),
+        }
+    }
+
+    /// Returns the size of the store; 0 for the lab service, which has no quota.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        match &self.backend {
+            Backend::Store(server) => server.with_store(kv_store::Store::bytes),
+            Backend::Lab(_) => 0,
         }
     }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod backups;
 mod capabilities;
+pub(crate) mod capacity;
 pub(crate) mod engine;
 pub(crate) mod lab_hooks;
 pub(crate) mod metadata;

@@ -5,7 +5,11 @@
 //! after it. Raft is not notified until `trailing_entries` more entries have been added, so that
 //! slightly lagging followers can still catch up from the log.
 //!
-//! Invariant: Raft is notified of a snapshot only once its file is on this server's disk.
+//! Between snapshots, the log on disk grows as large as the store. Its older entries leave the
+//! memory through snapshots without a file, as they do at startup. If a follower needs them, it
+//! asks for a real snapshot.
+//!
+//! Invariant: the log on disk refers to a snapshot only once its file is on this server's disk.
 //!
 //! Decision: lab service snapshots are built from the data on disk. Rejected: cloning the machine,
 //! because cloning 270,000 keys blocked the server's thread for 0.8 s on a busy host.
@@ -30,7 +34,7 @@ use raft::core::{
     TimeoutReply, VoteArgs, VoteReply, Write,
 };
 use raft::storage::Store;
-use raft::{Raft, RaftRpc, RaftService};
+use raft::{PeerInfo, Raft, RaftRpc, RaftService};
 use raft_wal::Descriptor;
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
@@ -47,6 +51,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_RECLAIM_INTERVAL: Duration = Duration::from_secs(3);
 /// How often to check whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long the leader keeps entries in memory for a follower that does not respond.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Takes snapshots.
 pub(crate) struct Snapshotter {
@@ -69,6 +75,7 @@ impl Snapshotter {
         let mut pending_snapshot: Option<Descriptor> = None;
         let mut last_reclaim = Instant::now();
         let mut last_error = String::new();
+        let mut trimmed_at_bytes = 0;
 
         loop {
             // Cannot fail, because this task also holds a sender.
@@ -98,13 +105,19 @@ impl Snapshotter {
             }
             let is_urgent = *requested.borrow() || should_reclaim;
 
-            if let Some(descriptor) = pending_snapshot
-                .take_if(|pending_snapshot| is_urgent || self.can_compact(pending_snapshot.index))
-            {
+            let unneeded = self.last_unneeded_entry(&mut trimmed_at_bytes);
+            if let Some(descriptor) = pending_snapshot.take_if(|Descriptor { index, .. }| {
+                is_urgent || *index <= unneeded || self.can_compact(*index)
+            }) {
                 Raft::snapshot(engine.raft(), descriptor.index, descriptor.encode());
                 requested.send_replace(false);
             } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
-                match self.take().await {
+                self.trim(unneeded);
+                let max_log_bytes = &engine.capacity.max_log_bytes;
+                max_log_bytes.set(Some(wal.live_bytes() + self.max_backlog_bytes()));
+                let snapshot = self.take().await;
+                max_log_bytes.set(None);
+                match snapshot {
                     Ok(None) => drop(requested.send_replace(false)),
                     Ok(Some(descriptor)) if is_urgent && self.is_stuck(descriptor.index).await => {
                         self.restart_from(descriptor).await
@@ -119,7 +132,51 @@ impl Snapshotter {
                         tokio::time::sleep(Duration::from_secs(1)).await;
                     }
                 }
+            } else {
+                self.trim(unneeded);
             }
+        }
+    }
+
+    /// Returns how much the log may grow in memory while a snapshot is written or transferred.
+    fn max_backlog_bytes(&self) -> u64 {
+        self.engine.capacity.queue_bytes.max(self.engine.raft().snapshot_bytes() / 2)
+    }
+
+    /// Returns the last entry that need not stay in memory, or 0 if the size of the log is still
+    /// close to `trimmed_at_bytes`.
+    fn last_unneeded_entry(&self, trimmed_at_bytes: &mut u64) -> Index {
+        let (wal, raft) = (&self.engine.wal, self.engine.raft());
+        let trailing_bytes = self.settings.trailing_bytes();
+        if wal.live_bytes().abs_diff(*trimmed_at_bytes) <= trailing_bytes / 4 {
+            return 0;
+        }
+
+        // Raft accepts a real snapshot only at a later index.
+        let applied = self.engine.applied_index().saturating_sub(1);
+        let unneeded = wal.tail_start(trailing_bytes).min(applied);
+        let is_waiting =
+            |peer: &PeerInfo| raft.get_state().1 && self.host.now() < peer.at + FOLLOWER_TIMEOUT;
+        match raft.heard().into_values().filter(is_waiting).map(|peer| peer.matched).min() {
+            Some(matched) if matched < unneeded => {
+                matched.max(wal.tail_start(self.max_backlog_bytes())).min(unneeded)
+            }
+            _ => {
+                *trimmed_at_bytes = wal.live_bytes();
+                unneeded
+            }
+        }
+    }
+
+    /// Removes the entries up to `index` from memory, but not from the disk.
+    fn trim(&self, index: Index) {
+        // The lab service's snapshots come from the disk, which may be behind that index.
+        let is_store = matches!(self.engine.backend, Backend::Store(_));
+        if is_store
+            && !self.settings.keeps_whole_log()
+            && index > self.engine.raft().snapshot_index()
+        {
+            Raft::snapshot(self.engine.raft(), index, Vec::new());
         }
     }
 

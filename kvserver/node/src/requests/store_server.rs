@@ -3,6 +3,7 @@
 
 use crate::peers::connections::StoreConnections;
 use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
+use crate::requests::capacity::Capacity;
 use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
@@ -15,7 +16,6 @@ use labrpc::{Host, encode};
 use raft::core::{Config, Server};
 use raft::storage::Store;
 use raft::{Raft, StartError};
-use raft_wal::Wal;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -38,6 +38,9 @@ pub(crate) struct StoreServer {
     pub(crate) leases: Leases<NodeMachine>,
     pub(crate) host: Rc<dyn Host>,
     pub(crate) pending_count: Rc<Cell<usize>>,
+    /// The size of the waiting writes.
+    pending_bytes: Rc<Cell<usize>>,
+    capacity: Rc<Capacity>,
     /// Whether the server is shutting down, and refuses new requests.
     pub(crate) is_stopping: Rc<Cell<bool>>,
     me: Server,
@@ -69,12 +72,22 @@ fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
     }
 }
 
-/// A waiting request. Dropping it frees its slot.
-struct RequestSlot(Rc<Cell<usize>>);
+/// A waiting request's share of a counter. Dropping it frees the share.
+struct RequestSlot(Rc<Cell<usize>>, usize);
+
+impl RequestSlot {
+    /// Returns `None` if the counter has reached its limit.
+    fn reserve(counter: &Rc<Cell<usize>>, share: usize, limit: usize) -> Option<RequestSlot> {
+        (counter.get() < limit).then(|| {
+            counter.set(counter.get() + share);
+            RequestSlot(counter.clone(), share)
+        })
+    }
+}
 
 impl Drop for RequestSlot {
     fn drop(&mut self) {
-        self.0.set(self.0.get() - 1);
+        self.0.set(self.0.get() - self.1);
     }
 }
 
@@ -87,7 +100,7 @@ impl StoreServer {
         config: Config,
         store: Box<dyn Store>,
         machine: NodeMachine,
-        wal: Wal,
+        capacity: Rc<Capacity>,
     ) -> Result<StoreServer, StartError> {
         let StoreConnections { raft, replicas, leases, kv } = connections;
         let start_raft = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
@@ -96,9 +109,11 @@ impl StoreServer {
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
-        replica.set_space_check(move |command| {
-            !wal.space().low || Entry::decode(command).frees_space()
-        });
+        let (space, backlog) = (capacity.clone(), capacity.clone());
+        replica.set_space_checks(
+            move |machine, command| space.admits(command, machine.store.store.bytes()),
+            move |commit_index| backlog.has_backlog(commit_index),
+        );
 
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let to_remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
@@ -108,6 +123,8 @@ impl StoreServer {
             leases,
             host: host.clone(),
             pending_count: Rc::default(),
+            pending_bytes: Rc::default(),
+            capacity,
             is_stopping: Rc::default(),
             me,
             peers,
@@ -130,11 +147,12 @@ impl StoreServer {
     }
 
     fn reserve_slot(&self) -> Option<RequestSlot> {
-        let waiting = self.pending_count.get();
-        (waiting < MAX_PENDING_REQUESTS && !self.is_stopping.get()).then(|| {
-            self.pending_count.set(waiting + 1);
-            RequestSlot(self.pending_count.clone())
-        })
+        RequestSlot::reserve(&self.pending_count, 1, MAX_PENDING_REQUESTS)
+            .filter(|_| !self.is_stopping.get())
+    }
+
+    fn reserve_bytes(&self, entry: &[u8]) -> Option<RequestSlot> {
+        RequestSlot::reserve(&self.pending_bytes, entry.len(), self.capacity.queue_bytes as usize)
     }
 
     /// Returns the error for a request that did not get a slot.
@@ -227,7 +245,9 @@ impl StoreServer {
         if request.call.is_get() {
             return Box::pin(self.get(caller, request, deadline)).await;
         }
-        to_response(self.execute(caller, Entry::Numbered(request.op, request.call), deadline).await)
+        let result =
+            self.execute(caller, Entry::Numbered(request.op, request.call), deadline).await;
+        result.map_or(not_applied(Refusal::Busy), to_response)
     }
 
     /// Forwards a get to the leader. This server could serve the read itself, but then the trace
@@ -288,11 +308,11 @@ impl StoreServer {
     ) -> Option<Result<KvOutcome, RequestError>> {
         let _slot = self.reserve_slot()?;
         let deadline = self.host.now() + timeout;
-        Some(if call.is_get() {
-            self.read(caller, call.key(), self.host.now() + LEADER_TIMEOUT).await
+        if call.is_get() {
+            Some(self.read(caller, call.key(), self.host.now() + LEADER_TIMEOUT).await)
         } else {
             self.execute(caller, Entry::Call(call), deadline).await
-        })
+        }
     }
 
     /// Executes a command.
@@ -325,6 +345,7 @@ impl StoreServer {
             )));
         }
 
+        let _bytes = self.reserve_bytes(&entry).ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
             Ok(EntryResult::Store(answer)) => Ok(answer),
@@ -366,17 +387,21 @@ impl StoreServer {
         KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
     }
 
+    /// Returns `None` if too many bytes are waiting.
     async fn execute(
         &self,
         caller: &Caller,
         entry: Entry,
         deadline: Duration,
-    ) -> Result<KvOutcome, RequestError> {
+    ) -> Option<Result<KvOutcome, RequestError>> {
+        let entry = self.encode(caller, entry);
+        let _bytes = self.reserve_bytes(&entry)?;
         let accept_by = self.host.now() + LEADER_TIMEOUT;
-        match self.replica.execute_until(&self.encode(caller, entry), accept_by, deadline).await? {
-            EntryResult::Call(outcome) => Ok(outcome),
+        let result = self.replica.execute_until(&entry, accept_by, deadline).await;
+        Some(result.map(|result| match result {
+            EntryResult::Call(outcome) => outcome,
             EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),
-        }
+        }))
     }
 
     /// Announces this server's start to its peers until each has received the announcement or this

@@ -57,6 +57,8 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// The number of entries kept in the log after a snapshot, for slightly lagging followers.
     pub trailing_entries: u64,
+    /// Writes are refused while the data and its history take this many bytes or more.
+    pub memory_quota: Option<u64>,
     /// Revisions that were replaced longer ago than this are compacted.
     pub max_history_age: Option<Duration>,
     /// All but this many revisions are compacted.
@@ -104,6 +106,7 @@ impl Settings {
             max_entries: 256,
             snapshot_bytes: 64 << 20,
             trailing_entries: 10_240,
+            memory_quota: None,
             max_history_age: None,
             max_history_revisions: None,
             fsync: true,
@@ -140,6 +143,17 @@ impl Settings {
     /// Returns how long a leader can go without hearing from a majority before it steps down.
     pub(crate) fn quorum_timeout(&self) -> Duration {
         2 * self.election_timeout
+    }
+
+    /// Returns how many bytes of applied entries stay in memory for lagging followers.
+    pub(crate) fn trailing_bytes(&self) -> u64 {
+        self.snapshot_bytes.min(self.memory_quota.unwrap_or(u64::MAX) / 2) / 4
+    }
+
+    /// Whether Raft keeps all entries after the last snapshot in memory. To check a trace, the
+    /// judge needs a file for every snapshot.
+    pub(crate) fn keeps_whole_log(&self) -> bool {
+        self.trace.is_some() || self.trailing_entries == u64::MAX
     }
 
     /// Returns Raft's configuration for a cluster with these initial members.

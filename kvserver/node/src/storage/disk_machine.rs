@@ -12,7 +12,7 @@ use kv_store::Revision;
 use kvserver::Machine;
 use labrpc::schema::state_digest;
 use raft::core::reserved::{is_reserved, split_snapshot};
-use raft::core::{Index, Saved, Snap};
+use raft::core::{Entry, Index, Saved, Snap};
 use raft_wal::{Descriptor, Snapshots};
 use std::cell::RefCell;
 use std::io::{self, BufRead, BufReader, Write};
@@ -95,6 +95,13 @@ impl DiskMachine {
         }
     }
 
+    /// Executes an entry, unless it is one of Raft's own.
+    pub(crate) fn replay(&mut self, index: Index, entry: &Entry) {
+        if let Some(bytes) = entry.command.as_ref().filter(|command| !is_reserved(command)) {
+            self.execute(LogEntry { index, term: entry.term, bytes });
+        }
+    }
+
     fn execute(&mut self, entry: LogEntry<'_>) {
         match self {
             DiskMachine::New if is_replica_entry(entry.bytes) => {
@@ -151,10 +158,8 @@ pub(crate) fn rebuild_machine(
     // After a crash, the log may still contain entries that the snapshot covers.
     let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(saved.log.base().0);
     for index in covered + 1..=upto {
-        let command =
-            saved.log.entry(index).and_then(|entry| Some((entry.term, entry.command.as_ref()?)));
-        if let Some((term, bytes)) = command.filter(|(_, command)| !is_reserved(command)) {
-            machine.execute(LogEntry { index, term, bytes });
+        if let Some(entry) = saved.log.entry(index) {
+            machine.replay(index, entry);
         }
     }
     Ok(machine)

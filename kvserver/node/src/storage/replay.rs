@@ -7,12 +7,13 @@
 //! process.
 
 use crate::replication::read_migration_entry;
+use crate::settings::Settings;
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
 use crate::storage::meter::Meter;
-use raft::core::reserved::{split_snapshot, with_members};
+use raft::core::reserved::{members_in, split_snapshot, with_members};
 use raft::core::{Durable, Entry, Index, Log, Saved, Snap, Write};
 use raft::storage::Store;
-use raft_wal::Wal;
+use raft_wal::{Entries, Wal};
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
@@ -42,41 +43,51 @@ pub(crate) fn migration_entry_index(log: &Log) -> Index {
     find_migration_entry(log.base().0 + 1, log.entries())
 }
 
-/// Applies the entries known to be committed, except the last `trailing_entries`, so that lagging
-/// followers can receive entries instead of a snapshot. Entries up to the migration entry are
-/// always applied, so that the migration is complete before the server participates. Returns the
-/// snapshot for Raft, if there is one, and its state machine.
+/// Applies the entries known to be committed, except the last few, so that lagging followers can
+/// receive entries instead of a snapshot. Entries up to the migration entry are always applied, so
+/// that the migration is complete before the server participates. Returns the snapshot for Raft, if
+/// there is one, and its state machine.
 pub(crate) fn replay_committed(
     wal: Wal,
-    mut saved: Saved,
-    trailing_entries: u64,
+    (mut saved, entries): (Saved, Entries),
+    settings: &Settings,
     meter: Rc<Meter>,
 ) -> io::Result<(NodeStore, Option<(Snap, DiskMachine)>)> {
-    let base = saved.log.base().0;
-    let committed = wal.committed_at_open().min(saved.log.last_index());
-    let migration_index = migration_entry_index(&saved.log);
-    // When a trace is being written, the judge needs to see every entry.
-    let min_index = if migration_index <= committed && trailing_entries < u64::MAX {
-        migration_index.max(base)
-    } else {
-        base
-    };
-    let upto = committed.saturating_sub(trailing_entries).max(min_index);
+    let committed = if settings.keeps_whole_log() { 0 } else { wal.committed_at_open() };
+    let tail_start = wal.tail_start(settings.trailing_bytes()).min(committed.saturating_sub(1));
+    let mut upto = committed.saturating_sub(settings.trailing_entries).max(tail_start);
 
-    let machine =
-        if upto > 0 { Some(rebuild_machine(&saved, upto, &wal.snapshots())?) } else { None };
-    if upto > base {
-        let term = saved.log.term_at(upto).unwrap_or(0);
-        let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-        let members =
-            saved.log.members_at(upto).map(|(_, members)| members.clone()).or(snapshot_members);
-        saved.log.compact((upto, term));
+    let mut base = saved.log.base();
+    let mut machine = rebuild_machine(&saved, base.0, &wal.snapshots())?;
+    let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
+    let mut migration_index = 0;
+    let mut tail = Vec::new();
+    let read = entries.read(|index, entry| {
+        if migration_index == 0 {
+            migration_index = find_migration_entry(index, std::slice::from_ref(&entry));
+        }
+        if migration_index == index && index <= committed {
+            upto = upto.max(index);
+        }
+        tail.push(entry);
+        if index <= upto {
+            for entry in tail.drain(..) {
+                base = (base.0 + 1, entry.term);
+                members = entry.command.as_deref().and_then(members_in).or(members.take());
+                machine.replay(base.0, &entry);
+            }
+        }
+    });
+    read.map_err(io::Error::other)?;
+
+    if base != saved.log.base() {
         // This snapshot has no file, so it holds only the membership and no data.
-        saved.snap =
-            Some(Snap { index: upto, term, data: with_members(members.as_ref(), Vec::new()) });
+        let data = with_members(members.as_ref(), Vec::new());
+        saved.snap = Some(Snap { index: base.0, term: base.1, data });
     }
+    saved.log = Log::after(base, tail);
 
-    let snapshot = saved.snap.clone().zip(machine);
+    let snapshot = saved.snap.clone().zip(Some(machine));
     Ok((
         NodeStore {
             wal,
@@ -100,7 +111,13 @@ impl Store for NodeStore {
                 self.migration_index.set(find_migration_entry(change.from, &change.entries));
             }
         }
-        self.wal.write(write)
+        match write {
+            // A snapshot without a file removes entries only from memory.
+            Write::Snapshot(snap) if split_snapshot(&snap.data).1.is_empty() => {
+                self.wal.write(Write::Compact { upto: 0 })
+            }
+            write => self.wal.write(write),
+        }
     }
 
     fn sync(&mut self) -> labrpc::LocalBoxFuture<'static, io::Result<()>> {

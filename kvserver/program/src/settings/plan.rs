@@ -174,6 +174,11 @@ impl Settings {
         server.max_entries = self.number("raft.max-entries");
         server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
         server.trailing_entries = self.number("storage.trailing-entries");
+        server.memory_quota = match self.text("storage.memory-quota") {
+            "" => crate::memory::default_quota(),
+            "off" => None,
+            size => values::parse_size(size),
+        };
         server.max_history_age = values::parse_duration(self.text("history.max-age"));
         server.max_history_revisions = self.text("history.max-revisions").parse().ok();
         server.fsync = self.is_on("storage.fsync");

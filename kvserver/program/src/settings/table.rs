@@ -23,6 +23,8 @@ pub(crate) enum Kind {
     AddressOrOff,
     Duration,
     Size,
+    /// A size, or `off`.
+    SizeOrOff,
     Number,
     Switch,
     Level,
@@ -46,6 +48,7 @@ impl Kind {
             Kind::AddressOrOff => "off or an address with a port, for example 127.0.0.1:8080",
             Kind::Duration => "a duration with a unit, for example 300ms or 2s",
             Kind::Size => "a size, for example 64MiB",
+            Kind::SizeOrOff => "off or a size, for example 2GiB",
             Kind::Number => "a positive integer",
             Kind::Switch => "true or false",
             Kind::Level => "off, error, warn, info, debug or trace",
@@ -88,7 +91,7 @@ const fn setting(
 }
 
 /// All settings, in the order of the manual.
-pub const SETTINGS: [Setting; 39] = [
+pub const SETTINGS: [Setting; 40] = [
     setting(
         "id",
         Kind::Id,
@@ -183,7 +186,15 @@ pub const SETTINGS: [Setting; 39] = [
         "storage.trailing-entries",
         Kind::Number,
         "10240",
-        "Number of log entries to keep after a snapshot, for servers that are slightly behind",
+        "Number of log entries to keep after a snapshot, for servers that are slightly behind. \
+         At most a quarter of `storage.snapshot-size` is kept",
+    ),
+    setting(
+        "storage.memory-quota",
+        Kind::SizeOrOff,
+        "",
+        "Reject writes while the data and its history take this much memory, or `off`. Defaults to \
+         a third of the process's memory limit, and to `off` without a limit",
     ),
     setting(
         "storage.fsync",

@@ -44,7 +44,8 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         }
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
-        Kind::Size => parse_size(text).is_some_and(|bytes| bytes > 0),
+        Kind::SizeOrOff if text == "off" => true,
+        Kind::Size | Kind::SizeOrOff => parse_size(text).is_some_and(|bytes| bytes > 0),
         Kind::Number => text.parse::<u32>().is_ok_and(|number| number > 0),
         Kind::Switch => parse_bool(text).is_some(),
         Kind::Level => LevelFilter::from_str(text).is_ok() && text.parse::<u8>().is_err(),

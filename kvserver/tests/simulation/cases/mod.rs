@@ -25,6 +25,7 @@ mod basics;
 mod certificates;
 mod copies;
 mod etcd;
+mod limits;
 mod lost;
 mod members;
 mod migration;
@@ -49,6 +50,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         &etcd::cases(),
         certificates::CASES,
         copies::CASES,
+        limits::CASES,
         lost::CASES,
         members::CASES,
         migration::CASES,

@@ -5,6 +5,7 @@ use super::cluster::violated;
 use super::cluster::{Cluster, failure};
 use crate::world::Machine;
 use kv_cluster::protocol::Consistency;
+use kv_node::Settings;
 use kv_store::{Done, Keys, Read, Revision};
 use kv_workload::{Change, text};
 use scenario::ScenarioResult;
@@ -42,7 +43,9 @@ impl Cluster {
 
     async fn restore(&self, backup: &[u8], revision: Revision) -> ScenarioResult {
         self.lose_all_machines().await;
-        let machines = [1, 2, 3].map(|id| self.world.add(id, self.settings(id, 3)));
+        // The backup may be of a full store.
+        let settings = |id| Settings { memory_quota: None, ..self.settings(id, 3) };
+        let machines = [1, 2, 3].map(|id| self.world.add(id, settings(id)));
         let mut may_lose_power = false;
         for machine in &machines {
             machine.is_judged.set(false);

@@ -11,6 +11,7 @@ mod cluster;
 mod disasters;
 mod locks;
 mod operator;
+mod quota;
 
 use crate::world::{Phase, REPLAY_EXEMPTIONS, simulate_with_exemptions};
 use adversary::{Adversary, Dice, Target};
@@ -78,8 +79,10 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     for _ in 0..ATTACKS {
         let duration_ms = cluster.adversary.attack();
         let attack = async {
-            attack_machines(&cluster, duration_ms).await;
-            heal(&cluster).await
+            let fill =
+                async { cluster.setup.has_quota && quota::fill(&cluster, duration_ms).await };
+            let ((), is_full) = join(attack_machines(&cluster, duration_ms), fill).await;
+            heal(&cluster, is_full).await
         };
         let (attack_result, operator_result) = join(attack, operator::run_task(&cluster)).await;
         attack_result.and(operator_result)?;
@@ -114,7 +117,7 @@ async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
 }
 
 /// Ends all faults, and waits for a write.
-async fn heal(cluster: &Cluster) -> ScenarioResult {
+async fn heal(cluster: &Cluster, is_full: bool) -> ScenarioResult {
     for machine in cluster.world.machines() {
         let disk = machine.disk.borrow();
         disk.set_free_space(None);
@@ -123,6 +126,9 @@ async fn heal(cluster: &Cluster) -> ScenarioResult {
         }
     }
     cluster.adversary.heal();
+    if cluster.setup.has_quota {
+        quota::repair(cluster, is_full).await?;
+    }
     let healed_at = Instant::now();
     let at = cluster.world.note("all faults end".to_owned());
     if !cluster.accepts_write_within(&cluster.addresses(), MAX_OUTAGE).await {

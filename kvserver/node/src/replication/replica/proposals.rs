@@ -272,16 +272,18 @@ impl<M: Machine> Replica<M> {
     /// Appends entries to the log if this server is the leader.
     pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
         let has_space = self.space_check.get().filter(|_| self.raft().get_state().1);
+        let has_backlog = has_space
+            .and(self.backlog_check.get())
+            .is_some_and(|has_backlog| has_backlog(self.raft().state().commit_index));
         let refusal = |entry: &Vec<u8>| {
             let (_, command) = decode_entry(entry)?;
-            if has_space.is_some_and(|has_space| !has_space(command)) {
+            if has_space.is_some_and(|check| !self.with_machine(|machine| check(machine, command)))
+            {
                 return Some(NotAccepted::NoSpace);
             }
             // Servers of every version retry after this refusal.
-            self.delay_check
-                .get()
-                .filter(|must_wait| must_wait(command))
-                .map(|_| NotAccepted::NotLeader)
+            (has_backlog || self.delay_check.get().is_some_and(|must_wait| must_wait(command)))
+                .then_some(NotAccepted::NotLeader)
         };
         let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
 

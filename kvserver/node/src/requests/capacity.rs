@@ -1,0 +1,116 @@
+//! Whether the disk and the memory have space for more writes.
+//!
+//! Invariant: the leader refuses a write before it appends it. An entry in the log is always
+//! applied, so servers with different quotas still have the same state.
+//!
+//! Decision: the quota applies to the size of the data. Rejected: the resident memory, which does
+//! not shrink reliably when keys are deleted.
+
+use crate::replication::Entry;
+use crate::settings::Settings;
+use bytesize::ByteSize;
+use kv_http::metrics::Metrics;
+use kv_store::Command;
+use raft::core::{Index, Server};
+use raft::storage::Store;
+use raft_wal::Wal;
+use std::cell::Cell;
+use std::sync::Arc;
+
+/// The limits of one server. `bytes` is always the size of its data.
+pub(crate) struct Capacity {
+    me: Server,
+    wal: Wal,
+    metrics: Arc<Metrics>,
+    quota: u64,
+    /// The limit for the waiting writes, and separately for the uncommitted entries.
+    pub(crate) queue_bytes: u64,
+    /// The size of the data when another server reported that it had reached its quota.
+    pub(crate) peer_quota: Cell<Option<u64>>,
+    /// The size of the log at which writes wait for the snapshot in progress.
+    pub(crate) max_log_bytes: Cell<Option<u64>>,
+    /// Whether the last log lines reported the disk and the memory as full.
+    reported: [Cell<bool>; 2],
+}
+
+impl Capacity {
+    pub(crate) fn new(settings: &Settings, wal: Wal, metrics: Arc<Metrics>) -> Capacity {
+        metrics.memory_quota.set(to_gauge(settings.memory_quota.unwrap_or(0)));
+        let quota = settings.memory_quota.unwrap_or(u64::MAX);
+        Capacity {
+            me: settings.me,
+            wal,
+            metrics,
+            quota,
+            // A waiting write exists in several copies.
+            queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
+            peer_quota: Cell::default(),
+            max_log_bytes: Cell::default(),
+            reported: Default::default(),
+        }
+    }
+
+    /// Whether the leader has space for a command.
+    pub(crate) fn admits(&self, command: &[u8], bytes: u64) -> bool {
+        let is_disk_full = self.wal.space().low;
+        if !is_disk_full && bytes < self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota) {
+            return true;
+        }
+        self.report(bytes);
+        let entry = Entry::decode(command);
+        // The servers must still be able to change members and certificates.
+        let is_metadata = matches!(entry.request(), Entry::Command(Command::SetMetadata { .. }));
+        entry.frees_space() || (is_metadata && !is_disk_full)
+    }
+
+    /// Whether the log has grown faster than it is committed or covered by a snapshot.
+    pub(crate) fn has_backlog(&self, commit_index: Index) -> bool {
+        self.wal.bytes_after(commit_index) > self.queue_bytes
+            || self.max_log_bytes.get().is_some_and(|max| self.wal.live_bytes() > max)
+    }
+
+    /// Updates the metrics, and logs when the disk or the memory has become full or is no longer.
+    pub(crate) fn report(&self, bytes: u64) {
+        self.metrics.data_bytes.set(to_gauge(bytes));
+        self.metrics.memory_quota_reached.set((bytes >= self.quota).into());
+
+        let states = [
+            (self.disk_problem(), "the disk is no longer nearly full"),
+            (self.memory_problem(bytes), "the data is below the memory quota again"),
+        ];
+        for ((problem, recovery), reported) in states.into_iter().zip(&self.reported) {
+            match (reported.replace(problem.is_some()), problem) {
+                (false, Some(problem)) => tracing::warn!("{problem}"),
+                (true, None) => tracing::info!("{recovery}, so it does not prevent writes"),
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn disk_problem(&self) -> Option<String> {
+        self.wal.space().low.then(|| {
+            format!(
+                "the disk is nearly full: {} will accept writes again once another {} is free. \
+                 Delete keys and run `kv compact`, or free disk space",
+                self.me,
+                ByteSize(self.wal.missing_bytes()).display().iec()
+            )
+        })
+    }
+
+    pub(crate) fn memory_problem(&self, bytes: u64) -> Option<String> {
+        (bytes >= self.quota).then(|| {
+            format!(
+                "writes are rejected: the data and its history take {}, and the memory quota of {} \
+                 is {}. Delete keys and then run `kv compact`, or raise storage.memory-quota",
+                ByteSize(bytes).display().iec(),
+                self.me,
+                ByteSize(self.quota).display().iec()
+            )
+        })
+    }
+}
+
+fn to_gauge(bytes: u64) -> i64 {
+    bytes.try_into().unwrap_or(i64::MAX)
+}

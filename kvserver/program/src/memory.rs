@@ -1,0 +1,98 @@
+//! Finds the memory limit of this process, from which the default quota follows.
+
+use std::path::Path;
+
+/// The limit divided by this number is the default quota. A server holds its data twice while it
+/// receives a snapshot, and also needs memory for its log, its queues and its clients.
+const LIMIT_PER_QUOTA: u64 = 3;
+/// cgroup v1 reports the absence of a limit as a number just below 2^63.
+const UNLIMITED: u64 = 1 << 62;
+
+/// Returns the default memory quota, or `None` if the process has no memory limit.
+pub(crate) fn default_quota() -> Option<u64> {
+    let mut limits = cgroup_limits(|path| std::fs::read_to_string(path).ok());
+    limits.extend(resource_limits());
+    Some(limits.into_iter().filter(|limit| *limit < UNLIMITED).min()? / LIMIT_PER_QUOTA)
+}
+
+#[cfg(target_os = "linux")]
+fn resource_limits() -> impl Iterator<Item = u64> {
+    use nix::sys::resource::{Resource, getrlimit};
+    let limits = [Resource::RLIMIT_AS, Resource::RLIMIT_DATA].into_iter().flat_map(getrlimit);
+    limits.map(|(soft_limit, _)| soft_limit)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn resource_limits() -> Option<u64> {
+    None
+}
+
+/// Returns the limits of the process's control groups and of their parents. See cgroups(7) and
+/// `proc_pid_mountinfo(5)`.
+fn cgroup_limits(read: impl Fn(&Path) -> Option<String>) -> Vec<u64> {
+    let read = |path: &Path| read(path).unwrap_or_default();
+    let groups = read(Path::new("/proc/self/cgroup"));
+    let mounts = read(Path::new("/proc/self/mountinfo"));
+
+    let mut limits = Vec::new();
+    for (point, group) in mounts.lines().filter_map(|mount| find_group(mount, &groups)) {
+        for folder in Path::new(&group).ancestors().map(|group| Path::new(&point).join(group)) {
+            let files = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+            limits.extend(
+                files.iter().flat_map(|file| read(&folder.join(file)).trim().parse::<u64>()),
+            );
+            // In v1, this includes the parents that a container cannot see.
+            let statistics = read(&folder.join("memory.stat"));
+            let inherited =
+                |line: &str| line.strip_prefix("hierarchical_memory_limit ")?.parse::<u64>().ok();
+            limits.extend(statistics.lines().find_map(inherited));
+        }
+    }
+    limits
+}
+
+/// If a mount can limit memory, returns its mount point, and the process's group relative to it.
+fn find_group(mount: &str, groups: &str) -> Option<(String, String)> {
+    let (mount, file_system) = mount.split_once(" - ")?;
+    let controller = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        ["cgroup2", ..] => "",
+        ["cgroup", _, options] if options.split(',').any(|option| option == "memory") => "memory",
+        _ => return None,
+    };
+    let group = groups.lines().find_map(|line| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        controllers.split(',').any(|name| name == controller).then_some(group)
+    })?;
+
+    let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\");
+    let mut paths = mount.split(' ').skip(3).map(unescape);
+    let (root, point) = (paths.next()?, paths.next()?);
+    Some((point, Path::new(group).strip_prefix(root).ok()?.to_str()?.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_both_versions_and_of_parent_groups_are_found() {
+        let mounts = "1 0 0:1 / /v2 rw shared:4 - cgroup2 cgroup2 rw\n\
+                      2 0 0:2 /pod\\134x2d1 /v1 ro - cgroup cgroup rw,cpu,memory\n\
+                      3 0 0:3 / /other rw - cgroup cgroup rw,pids";
+        let files = [
+            ("/proc/self/mountinfo", mounts),
+            ("/proc/self/cgroup", "5:pids:/\n4:cpu,memory:/pod\\x2d1/kv\n0::/slice/kv:1\n"),
+            ("/v2/slice/kv:1/memory.max", "max\n"),
+            ("/v2/slice/kv:1/memory.high", "1\n"),
+            ("/v2/slice/memory.max", "2\n"),
+            ("/v1/kv/memory.limit_in_bytes", "3\n"),
+            ("/v1/memory.stat", "rss 9\nhierarchical_memory_limit 4\n"),
+            ("/other/memory.max", "9\n"),
+        ];
+        let read = |path: &Path| {
+            files.iter().find(|file| Path::new(file.0) == path).map(|file| file.1.to_owned())
+        };
+        assert_eq!(cgroup_limits(read), [1, 2, 3, 4]);
+        assert!(cgroup_limits(|_| None).is_empty());
+    }
+}
