@@ -15,6 +15,26 @@ pub(crate) fn default_quota() -> Option<u64> {
     Some(limits.into_iter().filter(|limit| *limit < UNLIMITED).min()? / LIMIT_PER_QUOTA)
 }
 
+/// Under `ulimit -v`, starts this program again with a setting that glibc reads only at startup.
+/// Otherwise it reserves 64 MiB of the address space for each thread, which the server never uses.
+pub(crate) fn save_address_space() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        use nix::sys::resource::{Resource, getrlimit};
+        use std::{env, os::unix::process::CommandExt, process::Command};
+        if getrlimit(Resource::RLIMIT_AS).is_ok_and(|(limit, _)| limit < UNLIMITED)
+            && env::var_os("MALLOC_ARENA_MAX").is_none()
+            && let Ok(program) = env::current_exe()
+        {
+            // If this fails, the server runs as it is.
+            let _ = Command::new(program)
+                .args(env::args_os().skip(1))
+                .env("MALLOC_ARENA_MAX", "1")
+                .exec();
+        }
+    }
+}
+
 #[cfg(target_os = "linux")]
 fn resource_limits() -> impl Iterator<Item = u64> {
     use nix::sys::resource::{Resource, getrlimit};

@@ -51,6 +51,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_RECLAIM_INTERVAL: Duration = Duration::from_secs(3);
 /// How often to check whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The backlog that is allowed even if snapshots are small, unless the quota is small too.
+const MIN_BACKLOG_BYTES: u64 = 32 << 20;
 /// How long the leader keeps entries in memory for a follower that does not respond.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -140,7 +142,8 @@ impl Snapshotter {
 
     /// Returns how much the log may grow in memory while a snapshot is written or transferred.
     fn max_backlog_bytes(&self) -> u64 {
-        self.engine.capacity.queue_bytes.max(self.engine.raft().snapshot_bytes() / 2)
+        let min_bytes = self.engine.capacity.queue_bytes.min(MIN_BACKLOG_BYTES);
+        min_bytes.max(self.engine.raft().snapshot_bytes() / 2)
     }
 
     /// Returns the last entry that need not stay in memory, or 0 if the size of the log is still
