@@ -224,9 +224,10 @@ impl Snapshotter {
     /// Whether the log is long enough for a snapshot. The threshold varies by server, so that they
     /// do not all take snapshots at once.
     fn is_due(&self) -> bool {
-        let raft = self.engine.raft();
-        let threshold = self.settings.snapshot_bytes.max(raft.snapshot_bytes());
-        raft.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
+        // Raft's figures include the last snapshot only after the next sync.
+        let wal = &self.engine.wal;
+        let threshold = self.settings.snapshot_bytes.max(wal.snapshot_bytes());
+        wal.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
     }
 
     /// Whether the log has grown so much since the snapshot at `index` that followers are unlikely
