@@ -10,6 +10,7 @@ mod dev;
 mod health;
 mod identity;
 mod log;
+mod memory;
 mod open;
 mod recover;
 mod restore;
@@ -54,6 +55,7 @@ impl Failure {
 
 /// Parses the command line and runs the command.
 pub fn main() -> ExitCode {
+    memory::save_address_space();
     match cli::run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { exit_code, messages }) => {
