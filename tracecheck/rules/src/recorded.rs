@@ -3,6 +3,7 @@
 use crate::kinds::{Definition, Kind};
 use crate::rule::Rule;
 use crate::trace::Trace;
+pub use crate::trace::{GONE, SETTLED};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tracecheck_judge::wording::escape_control;
@@ -11,10 +12,6 @@ use tracecheck_schema::{Event, Fields, Node, Record, Server};
 
 /// The first record of a simulated run, and of each process of a real one.
 pub const RULES: &str = "raftlab::rules";
-/// The server in the field `server` never returns.
-pub const GONE: &str = "raftlab::gone";
-/// The faults of a simulated run have ended, and the nodes have had time to finish their work.
-pub const SETTLED: &str = "raftlab::settled";
 
 /// Stands for a project's rules if they are not known.
 static ALL_RULES: RuleInfo = RuleInfo::custom("rules", "The project's rules hold.", "");

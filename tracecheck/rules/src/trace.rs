@@ -1,6 +1,5 @@
 //! A run as rules see it: the `tracing` events, and their happened-before order.
 
-use crate::recorded::{GONE, SETTLED};
 use crate::spelling::{is_slip, similar, suggest};
 use crate::values;
 use serde::de::DeserializeOwned;
@@ -20,6 +19,10 @@ pub const FINAL_WINDOW: Duration = Duration::from_secs(6);
 
 /// Events whose names have this prefix are the kit's.
 const KIT_PREFIX: &str = "raftlab::";
+/// The server in the field `server` never returns.
+pub const GONE: &str = "raftlab::gone";
+/// The faults of a simulated run have ended, and the nodes have had time to finish their work.
+pub const SETTLED: &str = "raftlab::settled";
 pub(crate) const RECORDING_NODE: &str = "raftlab::node";
 pub(crate) const NODE_FIELDS: [&str; 2] = ["node", RECORDING_NODE];
 
