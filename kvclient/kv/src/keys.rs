@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::bytes::{as_text_pair, bytes_parser, quoted};
+use crate::input::read_input;
 use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
 use crate::show::{escape_line, json, print, print_bytes, value_bytes};
@@ -15,9 +16,8 @@ use kv_store::{
 };
 use raftlab_types::KvCall;
 use serde::Serialize;
-use std::fs::File;
-use std::io::{self, IsTerminal, Read as _};
-use std::path::{Path, PathBuf};
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
 
 /// A value from the command line, a file or standard input.
 #[derive(Args)]
@@ -264,21 +264,4 @@ fn read_value(value: Value) -> Result<Bytes, Failure> {
         (Some(value), _) if *value != *b"-" => Ok(value),
         (_, file) => read_input(&file.unwrap_or("-".into()), MAX_REQUEST_BYTES).map(Bytes::from),
     }
-}
-
-/// Reads a file, or standard input for `-`. Fails as soon as it has read more than `limit` bytes.
-pub(crate) fn read_input(file: &Path, limit: usize) -> Result<Vec<u8>, Failure> {
-    let mut bytes = Vec::new();
-    let mut read = |input: &mut dyn io::Read| input.take(limit as u64 + 1).read_to_end(&mut bytes);
-    let (result, from) = if file == Path::new("-") {
-        (read(&mut io::stdin()), "standard input".to_owned())
-    } else {
-        (File::open(file).and_then(|mut file| read(&mut file)), file.display().to_string())
-    };
-    let cause = match result {
-        Ok(length) if length <= limit => return Ok(bytes),
-        Ok(_) => format!("it is too large; the limit is {limit} bytes. Split the value"),
-        Err(error) => error.to_string(),
-    };
-    Err(Failure::Usage(format!("cannot read {from}: {cause}")))
 }

@@ -15,6 +15,7 @@ mod cli;
 mod cluster;
 #[cfg_attr(not(target_os = "linux"), path = "unguarded.rs")]
 mod guard;
+mod input;
 mod keys;
 mod leased_command;
 mod load;

@@ -1,7 +1,8 @@
 //! The change history: compaction, and the events for watchers.
 
 use crate::history::Change;
-use crate::versions::{Version, Versions};
+use crate::record::Version;
+use crate::versions::Versions;
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 
 /// The maximum size of the keys and values in one batch of events. The last revision of a batch may

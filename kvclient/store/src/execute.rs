@@ -4,9 +4,8 @@
 //! selected, then all of them are checked.
 
 use crate::history::Change;
-use crate::record::VersionRef;
+use crate::record::{Version, VersionRef};
 use crate::store::LeaseState;
-use crate::versions::Version;
 use crate::{
     Answer, Bytes, Command, CommandError, Delete, Done, Operation, Pair, Put, Read, Revision, Store,
 };

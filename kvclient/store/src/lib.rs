@@ -26,6 +26,7 @@ mod authorize;
 mod bytes;
 mod changes;
 mod execute;
+mod grants;
 mod history;
 mod index;
 mod key_map;
@@ -48,6 +49,7 @@ pub use bytes::Bytes;
 pub use changes::EventScan;
 pub use history::DEFAULT_HISTORY_BYTES;
 pub use keys::Keys;
+pub use record::Version;
 pub use request::{
     Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision,
     Txn,
@@ -56,5 +58,4 @@ pub use scan::{Hold, Scan};
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;
 pub use validate::MAX_OPERATIONS;
-pub use versions::Version;
 pub use waiting::Waiters;

@@ -4,10 +4,38 @@
 //! into what the allocator adds to the value anyway. Rejected: storing each [`Version`], which
 //! takes 64 bytes in addition to its value.
 
-use crate::{Bytes, LeaseId, Pair, Revision, Version};
+use crate::{Bytes, LeaseId, Pair, Revision};
+use serde::{Deserialize, Serialize};
 
 /// The bytes charged for a record's place in the list of its key's versions.
 const SLOT_BYTES: u64 = 32;
+
+/// The state of a key between two changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    /// The revision of the change.
+    pub modified: Revision,
+    /// The position of the change within its revision.
+    pub order: u32,
+    /// `None` if the key was deleted, in which case the fields below are 0.
+    pub value: Option<Bytes>,
+    /// The revision at which the key was created.
+    pub created: Revision,
+    /// The number of writes since then.
+    pub version: i64,
+    /// The lease to which the key is attached; 0 for none.
+    pub lease: LeaseId,
+}
+
+impl Version {
+    /// Returns the pair, unless this version is a deletion.
+    pub fn pair(&self, key: &Bytes) -> Option<Pair> {
+        let Version { modified, created, version, lease, .. } = *self;
+        let key = key.clone();
+        let value = self.value.clone()?;
+        Some(Pair { key, value, created, modified, version, lease })
+    }
+}
 
 /// A borrowed [`Version`]. The default is the state of a missing key.
 #[derive(Clone, Copy, Debug, Default)]

@@ -6,8 +6,8 @@
 
 use crate::auth::Auth;
 use crate::history::{CHUNK_LEN, Change};
+use crate::record::Version;
 use crate::store::LeaseState;
-use crate::versions::Version;
 use crate::{Bytes, Keys, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

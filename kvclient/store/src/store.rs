@@ -1,6 +1,7 @@
 //! The state of the store, and its simple accessors.
 
 use crate::auth::{Auth, Secret};
+use crate::grants::GrantCache;
 use crate::history::{Change, Changes, DEFAULT_HISTORY_BYTES};
 use crate::index::Index;
 use crate::{Bytes, LeaseId, Revision};
@@ -33,7 +34,7 @@ pub struct Store {
     /// do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
     pub(crate) auth: Auth,
-    pub(crate) grants: crate::authorize::GrantCache,
+    pub(crate) grants: GrantCache,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) max_history_bytes: u64,

@@ -1,36 +1,8 @@
 //! The versions of a key.
 
+use crate::Revision;
 use crate::record::{Record, VersionRef};
-use crate::{Bytes, LeaseId, Pair, Revision};
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-
-/// The state of a key between two changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Version {
-    /// The revision of the change.
-    pub modified: Revision,
-    /// The position of the change within its revision.
-    pub order: u32,
-    /// `None` if the key was deleted, in which case the fields below are 0.
-    pub value: Option<Bytes>,
-    /// The revision at which the key was created.
-    pub created: Revision,
-    /// The number of writes since then.
-    pub version: i64,
-    /// The lease to which the key is attached; 0 for none.
-    pub lease: LeaseId,
-}
-
-impl Version {
-    /// Returns the pair, unless this version is a deletion.
-    pub fn pair(&self, key: &Bytes) -> Option<Pair> {
-        let Version { modified, created, version, lease, .. } = *self;
-        let key = key.clone();
-        let value = self.value.clone()?;
-        Some(Pair { key, value, created, modified, version, lease })
-    }
-}
 
 /// The versions of a key, oldest first; never empty.
 #[derive(Clone, Debug)]
