@@ -1,10 +1,11 @@
 //! The client's timeouts, and the errors that it returns.
 
 use crate::protocol::TooLarge;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// A client's timeouts and intervals. In a simulation, they are in virtual time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patience {
     /// Timeout for one attempt. It must be longer than it takes a server to detect that it has no
     /// quorum.
@@ -27,7 +28,7 @@ impl Default for Patience {
 }
 
 /// Why an operation has no result.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum KvError {
     /// No server with a quorum accepted the operation, so it was not applied and never will be. (A
     /// network that duplicates requests could still deliver it. TCP does not.)

@@ -40,7 +40,7 @@ pub struct Request {
 pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 
 /// A request exceeds the size limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error(
     "the operation's keys and values total {bytes} bytes, but the limit is {MAX_OPERATION_BYTES}. \
      Split the value"

@@ -1,9 +1,10 @@
 //! Server limits: timeouts, the number of pending requests, and the log size.
 
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The limits of a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// How long a request waits for a coordinator with a quorum before it is refused. Must be
     /// longer than an election.

@@ -55,10 +55,10 @@ impl Recorder {
     /// Returns its stamp.
     pub fn record(&self, event: Event, state: Option<State>, cause: Option<Stamp>) -> Stamp {
         if !self.open.get() {
-            return self.stamp();
+            return self.position();
         }
         self.seq.set(self.seq.get() + 1);
-        let at = self.stamp();
+        let at = self.position();
         if self.sink.keeps() {
             let cause = match event {
                 Event::Logged { .. }
@@ -89,7 +89,7 @@ impl Recorder {
 
     /// Returns the stamp of the last record, if any.
     pub fn last(&self) -> Option<Stamp> {
-        (self.seq.get() > 0).then(|| self.stamp())
+        (self.seq.get() > 0).then(|| self.position())
     }
 
     /// Returns a function for [`End`](crate::End) and [`ServiceHandler`](crate::ServiceHandler)
@@ -109,7 +109,13 @@ impl Recorder {
         self.open.set(false);
     }
 
-    fn stamp(&self) -> Stamp {
+    /// Continues the numbering after record `seq`, which another recorder of this node has made.
+    pub fn resume_after(&self, seq: u64) {
+        self.seq.set(seq);
+    }
+
+    /// Returns the stamp of the last record. Its number is 0 before the first.
+    pub fn position(&self) -> Stamp {
         Stamp { node: self.node, inc: self.inc, seq: self.seq.get() }
     }
 }

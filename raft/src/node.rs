@@ -11,6 +11,7 @@ use crate::rpc::RaftEnd;
 use crate::shared::{InboxItem, PeerInfo, Shared};
 use crate::storage::{Storage, StorageError, Store};
 use labrpc::Host;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
@@ -37,7 +38,7 @@ pub enum StartError {
 }
 
 /// The reason a proposal or read failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ProposeError {
     /// This server is not the leader.
     #[error(transparent)]

@@ -3,14 +3,14 @@
 use super::GroupId;
 use crate::protocol::Server;
 use labrpc::{End, Host, Wire};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use tarpc::RequestName;
 
 /// The servers of a sharded store. They never change: a group that joins is already listed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Directory {
     /// The configuration server.
     pub store: Server,

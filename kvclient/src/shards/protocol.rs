@@ -24,7 +24,7 @@ pub struct Command {
 }
 
 /// A request to change the set of groups.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// Adds these groups.
     Join(Vec<GroupId>),

@@ -1,14 +1,17 @@
 //! A client for scenarios. The scenario awaits the client's operations, but the client's code runs
 //! on its own node, so that a panic or an infinite loop is attributed to the client.
 
+use crate::history::{History, Progress};
+use crate::programs::{self, ClientProgram, OPERATE, START_CLIENT, STOP, client_id};
 use kvclient::protocol::{KvCall, KvEnd, KvOutcome, KvRpcRequest, Op, Request, Response, SERVICE};
 use kvclient::remote::{Remote, until};
-use kvclient::{KvClient, KvError, Patience};
+use kvclient::{KvError, Patience};
 use labrpc::schema::{Event, KvKind, Node, Stamp};
 use labrpc::{End, Host};
 use labrpc_sim::Sim;
 use raft::core::Server;
-use std::cell::Cell;
+use scenario::program::Program;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
@@ -16,8 +19,9 @@ use tracecheck::Witness;
 /// A client and its host.
 pub struct Client {
     pub(crate) host: Rc<dyn Host>,
-    sim: Sim,
-    client: KvClient,
+    program: Program<ClientProgram>,
+    /// `None` if the client runs in this process.
+    history: Option<Rc<RefCell<History>>>,
 }
 
 impl Client {
@@ -28,44 +32,70 @@ impl Client {
         servers: impl IntoIterator<Item = Server>,
         patience: Patience,
     ) -> Self {
-        let node = host.recorder().node();
-        let Node::Client(client_id) = node else { panic!("{node} is not a client") };
-        let ends = servers.into_iter().map(|to| (to, connect(sim, &host, to)));
-        let client = sim.on_sync(node, || KvClient::start(host.clone(), client_id, ends, patience));
-        Client { host, sim: sim.clone(), client }
+        let argument = (servers.into_iter().collect(), patience);
+        Client::new(host.clone(), programs::start(sim, host, &START_CLIENT, argument))
     }
 
-    fn node(&self) -> Node {
-        self.host.recorder().node()
+    pub(crate) fn new(host: Rc<dyn Host>, program: Program<ClientProgram>) -> Self {
+        let history: Rc<RefCell<History>> = Rc::default();
+        let shared_history = history.clone();
+        let is_remote = program.audit(move |event| shared_history.borrow_mut().admit(event));
+        Client { host, program, history: is_remote.then_some(history) }
     }
 
     pub async fn get(&mut self, key: &str) -> Result<String, KvError> {
-        self.sim.on(self.node(), self.client.get(key)).await
+        let call = KvCall::Get { key: key.to_owned() };
+        match self.operate(call.clone()).await? {
+            KvOutcome::Value { value } => Ok(value),
+            other => Err(unexpected_outcome(&call, &other)),
+        }
     }
 
     pub async fn put(&mut self, key: &str, value: &str) -> Result<(), KvError> {
-        self.sim.on(self.node(), self.client.put(key, value)).await
+        self.write(KvCall::Put { key: key.to_owned(), value: value.to_owned() }).await
     }
 
     pub(crate) async fn append(&mut self, key: &str, value: &str) -> Result<(), KvError> {
-        self.sim.on(self.node(), self.client.append(key, value)).await
+        self.write(KvCall::Append { key: key.to_owned(), value: value.to_owned() }).await
     }
 
     pub(crate) async fn delete(&mut self, key: &str) -> Result<(), KvError> {
-        self.sim.on(self.node(), self.client.delete(key)).await
+        self.write(KvCall::Delete { key: key.to_owned() }).await
     }
 
     pub(crate) async fn cas(&mut self, key: &str, from: &str, to: &str) -> Result<bool, KvError> {
-        self.sim.on(self.node(), self.client.cas(key, from, to)).await
+        let call = KvCall::Cas { key: key.to_owned(), from: from.to_owned(), to: to.to_owned() };
+        match self.operate(call.clone()).await? {
+            KvOutcome::Swapped { swapped } => Ok(swapped),
+            other => Err(unexpected_outcome(&call, &other)),
+        }
+    }
+
+    async fn write(&mut self, call: KvCall) -> Result<(), KvError> {
+        match self.operate(call.clone()).await? {
+            KvOutcome::Done {} => Ok(()),
+            other => Err(unexpected_outcome(&call, &other)),
+        }
     }
 
     pub(crate) async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
-        self.sim.on(self.node(), self.client.operate(call)).await
+        if let Some(history) = &self.history {
+            history.borrow_mut().progress = Progress::Requested(call.clone());
+        }
+        let result = self.program.call_async(&OPERATE, call).await;
+        if self.history.as_ref().is_some_and(|history| !history.borrow_mut().finish(&result)) {
+            self.program.reject("returned a result that it had not recorded");
+        }
+        result
     }
 
     pub fn stop(self) {
-        self.sim.on_sync(self.node(), || self.client.stop());
+        self.program.call(&STOP, ());
     }
+}
+
+fn unexpected_outcome(call: &KvCall, actual: &KvOutcome) -> KvError {
+    KvError::Nonsense { call: call.to_string(), got: actual.to_string() }
 }
 
 /// A client without a clerk: the scenario sends each request itself.
@@ -78,8 +108,7 @@ pub(crate) struct RawClient {
 
 impl RawClient {
     pub(crate) fn start(sim: &Sim, host: Rc<dyn Host>) -> Self {
-        let node = host.recorder().node();
-        let Node::Client(client_id) = node else { panic!("{node} is not a client") };
+        let client_id = client_id(&*host);
         host.recorder().record(Event::KvslibStart { client_id }, None, None);
         RawClient { sim: sim.clone(), host, client_id, last_op_id: Cell::new(0) }
     }

@@ -1,12 +1,12 @@
 //! A simulated cluster of replicated servers, and its clients.
 
 use crate::client::{Client, RawClient, connect};
+use crate::programs::{self, RunningServer, START_REPLICATED, ServerSettings};
 use crate::repeats::Store;
 use crate::setup::Setup;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvRpcRequest, KvRpcResponse, Request, Response, SERVICE, Status};
 use kvclient::remote::Remote;
-use kvserver::{KvServer, PeerEnds, handlers};
 use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{End, Host};
 use labrpc_sim::{Link, Sim};
@@ -21,15 +21,13 @@ use tracecheck::Witness;
 
 /// The polling interval for conditions, in virtual milliseconds.
 const POLL_MS: u64 = 10;
-/// The name of the Raft service on the servers.
-const RAFT: &str = "raft";
 
 /// The servers of a scenario. Clones are handles to the same cluster.
 #[derive(Clone)]
 pub struct Cluster {
     pub(crate) sim: Sim,
     setup: Rc<Setup>,
-    running: Rc<RefCell<BTreeMap<Server, KvServer>>>,
+    running: Rc<RefCell<BTreeMap<Server, RunningServer>>>,
     /// The number of clients so far.
     pub(crate) clients: Rc<Cell<u32>>,
     helper_host: Rc<dyn Host>,
@@ -58,28 +56,10 @@ impl Cluster {
     /// Starts a server, or restarts it after a crash.
     pub(crate) fn start_server(&self, me: Server) {
         let host = self.sim.start(me.into());
-        let recorder = host.recorder().clone();
-        let last = Rc::new(move || recorder.last());
-        let connect_raft = |to: Server| {
-            let wire = self.sim.wire(me.into(), to.into(), RAFT, raft::describe);
-            End::over_wire(me.into(), last.clone(), wire)
-        };
-        let peers = self.all().into_iter().filter(|to| *to != me).map(|to| PeerEnds {
-            server: to,
-            raft: connect_raft(to),
-            kv: connect(&self.sim, &host, to),
-        });
-        let config = self.setup.config();
-        let limits = self.setup.limits;
-        let peers = peers.collect();
-        let start = || KvServer::start(host.clone(), me, peers, config, limits);
-        let server = self.sim.on_sync(me.into(), start);
-        let server = server.expect(
-            "the lab's configuration is valid, and the disk contains what the server wrote",
-        );
-        self.sim.serve(me.into(), RAFT, server.raft().service().into_handler(me, last));
-        self.sim.serve(me.into(), SERVICE, handlers::replicated(&host, server.clone()));
-        self.running.borrow_mut().insert(me, server);
+        let settings =
+            ServerSettings { me, config: self.setup.config(), limits: self.setup.limits };
+        let program = programs::start(&self.sim, host, &START_REPLICATED, settings);
+        self.running.borrow_mut().insert(me, RunningServer(program));
     }
 
     pub(crate) fn crash(&self, server: Server) {
@@ -99,11 +79,11 @@ impl Cluster {
 
     /// Returns a server's commit index; 0 if it is down.
     pub(crate) fn commit_index(&self, server: Server) -> u64 {
-        self.server(server).map_or(0, |server| server.raft().state().commit_index)
+        self.server(server).map_or(0, |server| server.raft().state.commit_index)
     }
 
     /// Returns a server if it is running.
-    pub(crate) fn server(&self, server: Server) -> Option<KvServer> {
+    pub(crate) fn server(&self, server: Server) -> Option<RunningServer> {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
     }
 
@@ -138,7 +118,7 @@ impl Cluster {
     /// term.
     pub(crate) fn coordinator_among(&self, candidates: &[Server]) -> Option<Server> {
         let as_leader = |server: &Server| {
-            let state = self.server(*server)?.raft().state();
+            let state = self.server(*server)?.raft().state;
             (state.role == Role::Leader).then_some((state.term, *server))
         };
         candidates.iter().filter_map(as_leader).max().map(|(_, server)| server)
@@ -147,9 +127,9 @@ impl Cluster {
     /// Returns the coordinator if all these servers agree on it.
     fn agreed_coordinator(&self, candidates: &[Server]) -> Option<Server> {
         let coordinator = self.coordinator_among(candidates)?;
-        let term = self.server(coordinator)?.raft().state().term;
+        let term = self.server(coordinator)?.raft().state.term;
         let knows_coordinator = |server: &Server| {
-            let state = self.server(*server).map(|server| server.raft().state());
+            let state = self.server(*server).map(|server| server.raft().state);
             state.is_some_and(|state| state.term == term && state.leader_id == Some(coordinator))
         };
         candidates.iter().all(knows_coordinator).then_some(coordinator)
@@ -179,7 +159,7 @@ impl Cluster {
     pub(crate) fn witnesses(&self, servers: &[Server]) -> Vec<Witness> {
         let witness_of = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
-            let state = self.server(*server).map(|server| server.raft().state());
+            let state = self.server(*server).map(|server| server.raft().state);
             let note = match state {
                 None => "is down".to_owned(),
                 Some(state) => match state.leader_id {

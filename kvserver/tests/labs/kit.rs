@@ -5,12 +5,14 @@ use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::harness::{simulate, simulate_single_server};
 use crate::lab6;
+use crate::programs::Replicated;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use kvclient::KvError;
 use kvclient::protocol::{KvCall, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request};
 use labrpc::schema::{Action, Node};
 use raft::core::Server;
+use scenario::program::Function;
 use scenario::{Ending, ExtraTest};
 use std::io::ErrorKind;
 use tarpc::client::RpcError;
@@ -43,13 +45,17 @@ fn repeated_refusals() -> anyhow::Result<()> {
 
 /// A new leader's last entry is its no-op, which the service never receives.
 fn read_index() -> anyhow::Result<()> {
+    const APPLIED: Function<Replicated, (), u64> = Function {
+        name: "applied",
+        run: |replicated, ()| replicated.server.with_machine(|_, (index, _)| index),
+    };
     let run = simulate(1, Setup::new("kit_read_index", 1), async |cluster| {
         for _ in 0..3 {
             cluster.sleep_ms(2_000).await;
             let server = cluster.server(Server(1)).expect("it is running");
-            let applied = server.with_machine(|_, (index, _)| index);
-            assert!(applied < server.raft().state().commit_index);
-            assert_eq!(server.raft().read().await, Ok(applied));
+            let applied = server.0.call(&APPLIED, ());
+            assert!(applied < server.raft().state.commit_index);
+            assert_eq!(server.read().await, Ok(applied));
 
             let mut client = cluster.client(Server(1));
             client.put("k", "v").await.expect("the server is running");

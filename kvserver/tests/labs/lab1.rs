@@ -10,6 +10,7 @@ use crate::check::{check_value, describe, design_violation, ok};
 use crate::client::{Client, connect};
 use crate::harness::simulate_single_server;
 use crate::lone::{SERVER, SingleServerWorld};
+use crate::programs::STATE_BYTES;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use futures::future::join;
@@ -78,9 +79,9 @@ async fn check_empty_values(world: &SingleServerWorld, client: &mut Client) -> S
     const KEY: &str = "a-key-that-nobody-wrote-before";
     ok("cas from the empty value", client.cas(KEY, "", "b").await)?;
     check_value("get", &ok("get", client.get(KEY).await)?, "b")?;
-    let before = world.server.bytes();
+    let before = world.server.call(&STATE_BYTES, ());
     ok("put the empty value", client.put(KEY, "").await)?;
-    let after = world.server.bytes();
+    let after = world.server.call(&STATE_BYTES, ());
     if after + KEY.len() / 2 > before {
         return Err(design_violation(
             format!(
@@ -401,7 +402,7 @@ fn memory(seed: u64) -> Run {
                 }
             }
         }
-        let bytes_per_client = world.server.bytes() as u64 / u64::from(CLIENTS);
+        let bytes_per_client = world.server.call(&STATE_BYTES, ()) as u64 / u64::from(CLIENTS);
         if bytes_per_client <= MAX_BYTES_PER_CLIENT {
             return Ok(());
         }
@@ -409,7 +410,7 @@ fn memory(seed: u64) -> Run {
             format!(
                 "After serving {CLIENTS} clients, the server's state is {} bytes, or \
                  {bytes_per_client} per client.",
-                world.server.bytes()
+                world.server.call(&STATE_BYTES, ())
             ),
             format!(
                 "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each \

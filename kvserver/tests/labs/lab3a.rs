@@ -321,7 +321,7 @@ fn restart_catches_up(seed: u64) -> Run {
             cluster.sleep_ms(JOIN_MS).await;
             let commit_of = |server: Server| cluster.commit_index(server);
             let has_joined =
-                cluster.server(restarted_server).is_some_and(|server| server.raft().has_joined());
+                cluster.server(restarted_server).is_some_and(|server| server.raft().has_joined);
             if commit_of(restarted_server) < commit_of(coordinator) || !has_joined {
                 return Err(unmet(
                     "the course's design, server_join",

@@ -90,7 +90,7 @@ fn log_is_compacted(seed: u64) -> Run {
 }
 
 fn live_bytes(cluster: &Cluster, server: Server) -> u64 {
-    cluster.server(server).map_or(0, |server| server.raft().live_bytes())
+    cluster.server(server).map_or(0, |server| server.raft().live_bytes)
 }
 
 /// Checks that a server's log was compacted in time.

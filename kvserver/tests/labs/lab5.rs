@@ -4,12 +4,13 @@
 mod cost;
 mod disk;
 mod processes;
+pub(crate) mod programs;
 mod servers;
 
 pub(crate) use processes::with_process_tests;
 
 use crate::setup::Setup;
-use disk::{Disk, RecoveryResult, random_commands, segment_mut};
+use disk::{Disk, random_commands, segment_mut};
 use labrpc_sim::Stream;
 use raft::core::Durability;
 use raft_wal::specimen::SimulatedLog;
@@ -33,10 +34,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 /// Runs a disk scenario. Recovery runs as s1's code.
 fn run_disk_scenario<F>(name: &'static str, seed: u64, scenario_body: F) -> Run
 where
-    F: AsyncFnOnce(Disk) -> ScenarioResult + 'static,
+    F: FnOnce(Disk) -> ScenarioResult + 'static,
 {
     let setting = Setup::new(name, 1).setting(seed, Durability::Assumed, &[]);
-    scenario::judged(setting, |_| {}, |sim| async move { scenario_body(Disk::new(sim)).await })
+    scenario::judged(setting, |_| {}, |sim| async move { scenario_body(Disk::new(sim)) })
 }
 
 /// Writes `batches` batches of various sizes.
@@ -64,16 +65,16 @@ const INTACT_LOG: Scenario = Scenario {
 };
 
 fn intact_log(seed: u64) -> Run {
-    run_disk_scenario(INTACT_LOG.name, seed, async move |disk| {
+    run_disk_scenario(INTACT_LOG.name, seed, move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         for _ in 0..5 {
             write_batches(&mut log, &mut rng, 15);
             let image = log.power_cut(log.changes(), |_| true);
-            disk.recover(&image).await.check_crash_recovery(&image, "The log is intact")?;
+            disk.recover(&image).check_crash_recovery(&image, "The log is intact")?;
             log.release(log.last() / 2).expect("an in-memory disk does not fail");
         }
-        cost::check_linear_cost(&disk).await
+        cost::check_linear_cost(&disk)
     })
 }
 
@@ -90,11 +91,11 @@ const TORN_WRITE: Scenario = Scenario {
 };
 
 fn torn_write(seed: u64) -> Run {
-    run_disk_scenario(TORN_WRITE.name, seed, async move |disk| {
+    run_disk_scenario(TORN_WRITE.name, seed, move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 30);
-        for_each_crash_point(&disk, &log, async |crash_point| {
+        for_each_crash_point(&disk, &log, |crash_point| {
             let intact_image = log.power_cut(crash_point, |_| true);
             let last = intact_image
                 .written
@@ -102,9 +103,8 @@ fn torn_write(seed: u64) -> Run {
                 .map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
             let end = rng.draw(*last.start() as u64..=*last.end() as u64) as usize;
             let image = log.power_cut(crash_point, |byte| byte < end);
-            disk.recover(&image).await.check_crash_recovery(&image, "The power failed")
+            disk.recover(&image).check_crash_recovery(&image, "The power failed")
         })
-        .await
     })
 }
 
@@ -121,29 +121,27 @@ const REORDERED_SECTORS: Scenario = Scenario {
 };
 
 fn sectors(seed: u64) -> Run {
-    run_disk_scenario(REORDERED_SECTORS.name, seed, async move |disk| {
+    run_disk_scenario(REORDERED_SECTORS.name, seed, move |disk| {
         let mut rng = disk.sim.stream("log");
         // Without a sync after each batch, an intact batch can follow a torn one.
         for fsync in [true, false] {
             let mut log = new_log(seed, fsync);
             write_batches(&mut log, &mut rng, 20);
-            for_each_crash_point(&disk, &log, async |crash_point| {
+            for_each_crash_point(&disk, &log, |crash_point| {
                 let image = log.power_cut(crash_point, random_sectors(&mut rng));
                 disk.recover(&image)
-                    .await
                     .check_crash_recovery(&image, "A power failure interrupted the last writes")
-            })
-            .await?;
+            })?;
         }
         Ok(())
     })
 }
 
 /// Tests every crash point from the first batch onwards, some of them twice.
-async fn for_each_crash_point(
+fn for_each_crash_point(
     disk: &Disk,
     log: &SimulatedLog,
-    mut attempt: impl AsyncFnMut(usize) -> ScenarioResult,
+    mut attempt: impl FnMut(usize) -> ScenarioResult,
 ) -> ScenarioResult {
     let mut rng = disk.sim.stream("moments");
     let first_synced = (0..log.changes()).find(|crash_point| {
@@ -152,7 +150,7 @@ async fn for_each_crash_point(
     });
     for crash_point in first_synced.unwrap_or_default()..=log.changes() {
         for _ in 0..rng.draw(1..=2) {
-            attempt(crash_point).await?;
+            attempt(crash_point)?;
         }
     }
     Ok(())
@@ -183,7 +181,7 @@ const REUSED_SEGMENTS: Scenario = Scenario {
 };
 
 fn reused_segments(seed: u64) -> Run {
-    run_disk_scenario(REUSED_SEGMENTS.name, seed, async move |disk| {
+    run_disk_scenario(REUSED_SEGMENTS.name, seed, move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         for _ in 0..20 {
@@ -191,7 +189,7 @@ fn reused_segments(seed: u64) -> Run {
             log.release(log.last()).expect("an in-memory disk does not fail");
             let crash_point = log.changes() - rng.draw(0..=3) as usize;
             let image = log.power_cut(crash_point, random_sectors(&mut rng));
-            disk.recover(&image).await.check_crash_recovery(
+            disk.recover(&image).check_crash_recovery(
                 &image,
                 "The power failed while a reused file was being written",
             )?;
@@ -213,7 +211,7 @@ const MISSING_SEGMENT: Scenario = Scenario {
 };
 
 fn missing_segment(seed: u64) -> Run {
-    run_disk_scenario(MISSING_SEGMENT.name, seed, async move |disk| {
+    run_disk_scenario(MISSING_SEGMENT.name, seed, move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 60);
@@ -223,7 +221,7 @@ fn missing_segment(seed: u64) -> Run {
             let mut image = intact_image.clone();
             // The kit reads segments up to the first gap.
             image.segments.retain(|segment| segment.number < missing_number);
-            disk.recover(&image).await.check_missing_segment(&image, missing_number)?;
+            disk.recover(&image).check_missing_segment(&image, missing_number)?;
         }
         Ok(())
     })
@@ -243,7 +241,7 @@ const BIT_FLIP: Scenario = Scenario {
 };
 
 fn bit_flip(seed: u64) -> Run {
-    run_disk_scenario(BIT_FLIP.name, seed, async move |disk| {
+    run_disk_scenario(BIT_FLIP.name, seed, move |disk| {
         let mut rng = disk.sim.stream("log");
         // If a server does not sync its writes, the evidence that a batch was durable is not in the
         // next batch but in a later one.
@@ -259,24 +257,24 @@ fn bit_flip(seed: u64) -> Run {
                     let bytes = segment_mut(&mut image, batch.segment);
                     bytes[batch.begin + offset] ^= 1 << rng.draw(0..=7);
                     let event = format!("A bit in batch {} flipped", batch.number);
-                    disk.recover(&image).await.check_damage_reported(&image, batch, &event)?;
+                    disk.recover(&image).check_damage_reported(&image, batch, &event)?;
                 }
             }
-            flip_bits_past_end(&disk, &log, &mut rng).await?;
+            flip_bits_past_end(&disk, &log, &mut rng)?;
         }
         // The checksum is correct, but the content is not.
         let mut log = new_log(seed, true);
         write_batches(&mut log, &mut rng, 20);
         let intact_image = log.power_cut(log.changes(), |_| true);
         for batch in &intact_image.written {
-            disk.check_invalid_records(&intact_image, batch).await?;
+            disk.check_invalid_records(&intact_image, batch)?;
         }
         Ok(())
     })
 }
 
 /// Flips bits after the end of a log, where they do no harm.
-async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -> ScenarioResult {
+fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -> ScenarioResult {
     let intact_image = log.power_cut(log.changes(), |_| true);
     let Some(last) = intact_image.written.last() else { return Ok(()) };
     let end = last.begin + last.bytes.len().next_multiple_of(8);
@@ -288,7 +286,6 @@ async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -
             bytes[offset] ^= 1 << rng.draw(0..=7);
         }
         disk.recover(&image)
-            .await
             .check_crash_recovery(&image, "A bit flipped after the end of the log")?;
     }
     Ok(())
@@ -307,7 +304,7 @@ const BATCHES_AFTER_GAP: Scenario = Scenario {
 };
 
 fn batches_after_gap(seed: u64) -> Run {
-    run_disk_scenario(BATCHES_AFTER_GAP.name, seed, async move |disk| {
+    run_disk_scenario(BATCHES_AFTER_GAP.name, seed, move |disk| {
         let mut rng = disk.sim.stream("log");
         for round in 0..40 {
             let mut log = new_log(seed + 1_000 * round, false);
@@ -322,7 +319,7 @@ fn batches_after_gap(seed: u64) -> Run {
             write(&mut log, 30);
             let mut sector_rng = disk.sim.stream(&format!("sectors {round}"));
             let image = log.power_cut(log.changes(), random_sectors(&mut sector_rng));
-            let first: RecoveryResult = disk.recover(&image).await;
+            let first = disk.recover(&image);
             first.check_crash_recovery(
                 &image,
                 "The power failed before all writes had reached the disk",
@@ -330,7 +327,7 @@ fn batches_after_gap(seed: u64) -> Run {
             let mut log = first.resume(&image)?;
             write(&mut log, 1 + round % 4);
             let second_image = log.power_cut(log.changes(), |_| true);
-            disk.recover(&second_image).await.check_no_stale_batches(&first, &second_image)?;
+            disk.recover(&second_image).check_no_stale_batches(&first, &second_image)?;
         }
         Ok(())
     })
@@ -349,7 +346,7 @@ const LONG_DAMAGE: Scenario = Scenario {
 };
 
 fn long_damage(seed: u64) -> Run {
-    run_disk_scenario(LONG_DAMAGE.name, seed, async move |disk| {
+    run_disk_scenario(LONG_DAMAGE.name, seed, move |disk| {
         let mut log = new_log(seed, true);
         write_batches(&mut log, &mut disk.sim.stream("log"), 24);
         let intact_image = log.power_cut(log.changes(), |_| true);
@@ -359,7 +356,7 @@ fn long_damage(seed: u64) -> Run {
                 segment_mut(&mut image, last.segment)[last.begin..][..last.bytes.len()].fill(0);
                 let event =
                     format!("The log was erased from batch {} to {}", first.number, last.number);
-                disk.recover(&image).await.check_damage_reported(&image, first, &event)?;
+                disk.recover(&image).check_damage_reported(&image, first, &event)?;
             }
         }
         Ok(())

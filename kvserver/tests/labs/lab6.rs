@@ -20,6 +20,7 @@ mod steps;
 mod world;
 
 pub(crate) mod kit;
+pub(crate) mod programs;
 
 use crate::check::DESIGN;
 use scenario::Scenario;

@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 mod faults;
 pub mod harness;
+mod history;
 mod kit;
 mod lab1;
 mod lab3a;
@@ -14,6 +15,7 @@ mod lab3b;
 mod lab5;
 mod lab6;
 mod lone;
+mod programs;
 mod repeats;
 mod rows;
 pub mod setup;
@@ -23,6 +25,7 @@ use std::process::ExitCode;
 
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
+    programs::PROGRAMS.offer();
     scenario::main_with_scripts(&scenarios(), lab5::with_process_tests(kit::tests()), lab6::play)
 }
 

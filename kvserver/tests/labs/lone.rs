@@ -1,16 +1,17 @@
 //! The simulated single server of lab 1, and its clients.
 
 use crate::client::{Client, RawClient};
+use crate::programs::{self, Lone, SERVE, START_LONE};
 use crate::repeats::Store;
 use kvclient::Patience;
 use kvclient::protocol::{KvOutcome, KvRpc, Refusal, Request, Response, SERVICE, Status};
 use kvclient::remote::{Handlers, Recorded};
-use kvserver::LoneServer;
 use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{Host, Served};
 use labrpc_sim::{Link, Sim};
 use monitors::kv::Unanswered;
 use raft::core::Server;
+use scenario::program::Program;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,7 +24,7 @@ pub(crate) const SERVER: Server = Server(1);
 pub(crate) struct SingleServerWorld {
     pub(crate) sim: Sim,
     host: Rc<dyn Host>,
-    pub(crate) server: LoneServer,
+    pub(crate) server: Program<Lone>,
     client_count: Rc<Cell<u32>>,
     pub(crate) unanswered: Rc<RefCell<Unanswered>>,
 }
@@ -31,7 +32,7 @@ pub(crate) struct SingleServerWorld {
 impl SingleServerWorld {
     pub(crate) fn start(sim: Sim, unanswered: Rc<RefCell<Unanswered>>) -> Self {
         let host = sim.start(SERVER.into());
-        let server = LoneServer::start(host.clone(), SERVER);
+        let server = programs::start(&sim, host.clone(), &START_LONE, SERVER);
         let world =
             SingleServerWorld { sim, host, server, client_count: Rc::default(), unanswered };
         world.serve();
@@ -40,11 +41,7 @@ impl SingleServerWorld {
 
     /// Lets the student's server answer all requests from now on.
     pub(crate) fn serve(&self) {
-        self.sim.serve(
-            SERVER.into(),
-            SERVICE,
-            kvserver::handlers::lone(&self.host, self.server.clone()),
-        );
+        self.server.call(&SERVE, ());
     }
 
     /// Installs handlers that answer all requests from now on.

@@ -63,6 +63,15 @@ impl SimDisk {
         self.crash_points.get()
     }
 
+    pub(crate) fn last_written(&self) -> u64 {
+        self.last_written.get()
+    }
+
+    /// Returns whether a test has chosen a crash point.
+    pub(crate) fn will_crash(&self) -> bool {
+        self.crash_at.get().is_some()
+    }
+
     /// Crashes the node right after crash point `point`; the next one is `crash_points() + 1`.
     pub(crate) fn crash_at(&self, point: u64) {
         self.crash_at.set(Some(point));

@@ -40,7 +40,7 @@ pub(crate) struct Executor {
 
 /// A task's slot, and a serial number that distinguishes it from the slot's other tasks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct TaskId {
+pub(crate) struct TaskId {
     slot: usize,
     serial: u64,
 }
@@ -121,6 +121,15 @@ pub(crate) struct RunningTask {
 impl Executor {
     /// Adds a task and wakes it.
     pub(crate) fn spawn(&self, owner: Incarnation, future: LocalBoxFuture<'static, ()>) {
+        self.add(owner, future).1.wake();
+    }
+
+    /// Adds a task without waking it.
+    pub(crate) fn add(
+        &self,
+        owner: Incarnation,
+        future: LocalBoxFuture<'static, ()>,
+    ) -> (TaskId, Waker) {
         let mut tasks = self.tasks.borrow_mut();
         let slot = tasks.free_slots.pop().unwrap_or_else(|| {
             tasks.slots.push(None);
@@ -130,8 +139,14 @@ impl Executor {
         let id = TaskId { slot, serial: tasks.spawn_count };
         let wake =
             Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
-        wake.wake_by_ref();
-        tasks.slots[slot] = Some(Task { owner, future: Some((future, wake.clone().into())), wake });
+        let waker = Waker::from(wake.clone());
+        tasks.slots[slot] = Some(Task { owner, future: Some((future, waker.clone())), wake });
+        (id, waker)
+    }
+
+    /// Returns whether no task is waiting for its turn.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.ready.queue().is_empty()
     }
 
     /// Removes and returns the next woken task that still exists.
@@ -180,15 +195,19 @@ impl Executor {
 
     /// Removes a finished task.
     pub(crate) fn remove(&self, running: RunningTask) {
+        self.cancel(running.id);
+    }
+
+    /// Removes a task, unless it has ended.
+    pub(crate) fn cancel(&self, id: TaskId) {
         let mut tasks = self.tasks.borrow_mut();
-        let slot = running.id.slot;
-        if tasks.get(running.id).is_some() {
-            tasks.slots[slot] = None;
-            tasks.free_slots.push(slot);
+        if tasks.get(id).is_some() {
+            let task = tasks.slots[id.slot].take();
+            tasks.free_slots.push(id.slot);
+            drop(tasks);
+            // Dropped only after the table is released, because a destructor may spawn tasks.
+            drop(task);
         }
-        drop(tasks);
-        // Dropped only after the table is released, because a destructor may spawn or wake tasks.
-        drop(running);
     }
 
     /// Drops the tasks of incarnations that have ended.

@@ -94,9 +94,8 @@ pub(crate) struct TokioNode {
 
 impl TokioNode {
     pub(crate) fn new(runtime: Runtime, seed: u64, refused_call: Rc<RefusedCall>) -> Self {
-        let Incarnation { node, number, .. } = &runtime.incarnation;
-        let choices = Stream::new(seed, &format!("{node} incarnation {number} chooses"));
-        TokioNode { runtime, select_rng: RefCell::new(choices), refused_call }
+        let [_, key] = runtime.incarnation.stream_keys(seed);
+        TokioNode { runtime, select_rng: RefCell::new(Stream::from_key(key)), refused_call }
     }
 }
 

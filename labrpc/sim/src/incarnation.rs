@@ -1,5 +1,6 @@
 //! One incarnation of a node, from startup to the next crash.
 
+use crate::random::Stream;
 use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -20,6 +21,12 @@ pub(crate) struct Incarnation {
 impl Incarnation {
     pub(crate) fn new(node: Node, number: u32) -> Self {
         Incarnation { node, number, alive: Rc::new(Cell::new(true)), closes_sockets: Rc::default() }
+    }
+
+    /// Returns the keys of the random streams for the host and for `select!`.
+    pub(crate) fn stream_keys(&self, seed: u64) -> [u64; 2] {
+        let label = format!("{} incarnation {}", self.node, self.number);
+        [Stream::key(seed, &label), Stream::key(seed, &format!("{label} chooses"))]
     }
 
     pub(crate) fn is_alive(&self) -> bool {

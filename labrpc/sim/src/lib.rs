@@ -5,7 +5,8 @@
 //! `trace` stores the records. `disk` and `host` are a node's view of the world. `nodes` starts and
 //! crashes nodes, `network` carries their calls over `link`s unless a test `intercept`s them, and
 //! `plan` determines which faults happen. Production programs use `sockets` on the same links,
-//! through `system`. `world` runs everything, and tests call `sim` and `faults`.
+//! through `system`. `world` runs everything, and tests call `sim` and `faults`. `external` serves
+//! nodes in other processes.
 //!
 //! Invariants
 //! - The same seed and code give the same trace, byte for byte. Events at the same instant run in
@@ -22,6 +23,7 @@
 mod clock;
 mod disk;
 mod executor;
+mod external;
 mod faults;
 mod fifo;
 mod host;
@@ -44,10 +46,11 @@ mod trace;
 mod turn;
 mod world;
 
+pub use external::{ExternalNode, IdleTask};
 pub use intercept::{Handling, Latch, Message, MessageType};
 pub use link::{Link, Ms};
 pub use location::{
-    IsStudentFile, find_functions, find_location, is_user_file, prefer_student_files,
+    IsStudentFile, file_and_line, find_functions, find_location, is_user_file, prefer_student_files,
 };
 pub use network::{Counters, Describe};
 pub use outcome::{Abort, Misuse, Outcome};

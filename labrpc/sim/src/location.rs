@@ -45,7 +45,7 @@ fn root() -> &'static str {
 }
 
 /// Formats a source location as file and line.
-pub(crate) fn file_and_line(location: &Location<'_>) -> String {
+pub fn file_and_line(location: &Location<'_>) -> String {
     format!("{}:{}", without_root(location.file()), location.line())
 }
 

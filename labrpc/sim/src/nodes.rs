@@ -83,7 +83,7 @@ impl Nodes {
             .as_ref()
             .map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
         let disk = previous.map_or_else(|| self.new_disk(node), |old| old.disk);
-        let number = incarnation.number;
+        let [key, _] = incarnation.stream_keys(self.seed);
         let recorder = Recorder::new(self.trace.clone(), node, traced_number);
         let clock = self.clock.clone();
         let executor = self.executor.clone();
@@ -101,7 +101,7 @@ impl Nodes {
             runtime,
             recorder,
             disk: Rc::new(DiskHandle { disk, incarnation }),
-            rng: RefCell::new(Stream::new(self.seed, &format!("{node} incarnation {number}"))),
+            rng: RefCell::new(Stream::from_key(key)),
             draws: Cell::new(0),
             seed: self.seed,
             equal_draws: self.equal_draws,

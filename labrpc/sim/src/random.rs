@@ -15,7 +15,16 @@ pub struct Stream(Pcg64Mcg);
 impl Stream {
     /// Creates the stream with this label.
     pub fn new(seed: u64, label: &str) -> Self {
-        Stream(Pcg64Mcg::seed_from_u64(xxh3_64_with_seed(label.as_bytes(), seed)))
+        Stream::from_key(Stream::key(seed, label))
+    }
+
+    /// Creates a stream from the hash of its seed and label.
+    pub fn from_key(key: u64) -> Self {
+        Stream(Pcg64Mcg::seed_from_u64(key))
+    }
+
+    pub(crate) fn key(seed: u64, label: &str) -> u64 {
+        xxh3_64_with_seed(label.as_bytes(), seed)
     }
 
     /// Returns a random integer from the inclusive range.

@@ -48,6 +48,10 @@ impl Trace {
         self.watchers.borrow_mut().push(watcher);
     }
 
+    pub(crate) fn watcher_count(&self) -> usize {
+        self.watchers.borrow().len()
+    }
+
     pub(crate) fn stopped(&self) -> bool {
         self.stopped.get()
     }

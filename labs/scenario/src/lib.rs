@@ -72,7 +72,7 @@ pub use moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};
 pub use panics::catch_panic;
 pub use platform::{PlatformLimits, platform_limits};
-pub use process::{RequestHandler, connect};
+pub use process::{RequestHandler, connect, program};
 pub use renamed::current_name;
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;

@@ -5,6 +5,7 @@ use crate::guard::{self, GuardError, GuardOptions};
 use crate::judged_run::{TracePolicy, judge_finished_run};
 use crate::line::{ExplorationProgress, ExploredLine, Line, PresetLine, RunLine};
 use crate::output::print;
+use crate::process::program::Programs;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
@@ -95,10 +96,9 @@ fn outdated_message(run: &Run) -> Option<String> {
 
 /// Executes `cores SOCKET` until the parent process exits.
 pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> anyhow::Result<()> {
-    process::serve(
-        socket,
-        tools.context("this test target cannot run servers in separate processes")?.answer,
-    )
+    let new_handler = Programs::new_handler().or(tools.map(|tools| tools.answer));
+    let error = "this test target cannot run servers in separate processes";
+    process::serve(socket, new_handler.context(error)?)
 }
 
 /// Executes `bounds`.

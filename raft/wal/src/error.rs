@@ -1,11 +1,12 @@
 //! Errors that prevent a server from opening its data directory. Each message explains what to do.
 
 use raft::core::Server;
+use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The reason data cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Fault {
     /// A newer version of this crate wrote the data.
     #[error("written by a newer version; use that version or a later one")]

@@ -7,9 +7,10 @@
 
 use crate::Fault;
 use crate::segment::{Batch, HEAD, Segment};
+use serde::{Deserialize, Serialize};
 
 /// The end of the log, and the information that the writer needs to resume there.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tail {
     /// The number of the segment that the next batch is written to.
     pub segment: u64,
@@ -28,7 +29,7 @@ pub struct Tail {
 }
 
 /// Durable data is missing, or the log contains data that cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
     /// The segment number.
     pub segment: u64,

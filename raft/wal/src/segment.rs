@@ -23,6 +23,7 @@
 
 use crate::Fault;
 use crate::record::CONTINUES;
+use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 
 #[doc(hidden)]
@@ -40,7 +41,7 @@ pub(crate) const VERSION: u64 = 1;
 const MAGIC: u64 = u64::from_le_bytes(*b"raft-wal");
 
 /// The contents of a segment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Segment {
     /// The number in the file name. Segments are numbered consecutively.
     pub number: u64,

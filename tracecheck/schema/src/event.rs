@@ -6,7 +6,9 @@
 use crate::body;
 use crate::{GroupId, Holding, Kind, KvKind, Layout, RejectReason, Says, Shard};
 use crate::{Index, KvCall, KvOutcome, Node, Op, Server, Stamp, Term, Timer};
-use serde::{Deserialize, Serialize};
+use serde::de::SeqAccess;
+use serde::ser::SerializeTuple;
+use serde::{Deserialize, Serialize, Serializer};
 
 /// Which of the course's traces an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -82,6 +84,12 @@ pub struct EntryId(
     pub u64,
 );
 
+/// Not inlined, so that the code is compiled once for each type of field.
+#[inline(never)]
+fn next_element<'de, T: Deserialize<'de>>(elements: &mut impl SeqAccess<'de>) -> Option<T> {
+    elements.next_element().ok()?
+}
+
 macro_rules! events {
     ($( $(#[$doc:meta])* $trace:ident $name:ident { $( $(#[$fdoc:meta])* $field:ident : $type:ty ),* $(,)? } )*) => {
         /// What happened: the action and its fields, which are `action` and `body` in JSON.
@@ -108,6 +116,24 @@ macro_rules! events {
                 match self { $(
                     Event::$name { $( $field ),* } => body::write(out, &[$( (stringify!($field), $field) ),*])
                 ),* }
+            }
+
+            /// Writes the action's number and the fields as a tuple. Unlike JSON, this changes between versions.
+            #[doc(hidden)]
+            pub fn serialize_tuple<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                let mut tuple = serializer.serialize_tuple(0)?;
+                tuple.serialize_element(&(self.action() as u8))?;
+                match self { $( Event::$name { $( $field ),* } => { $( tuple.serialize_element($field)?; )* } ),* }
+                tuple.end()
+            }
+
+            /// Reads what `serialize_tuple` wrote.
+            #[doc(hidden)]
+            pub fn from_tuple<'de>(elements: &mut impl SeqAccess<'de>) -> Option<Event> {
+                let number: u8 = next_element(elements)?;
+                Some(match Action::ALL.get(usize::from(number))? {
+                    $( Action::$name => Event::$name { $( $field: next_element(elements)? ),* } ),*
+                })
             }
 
             /// Reads the fields of `action` from a JSON object.

@@ -13,6 +13,7 @@ use kvserver::Limits;
 use labrpc::schema::{Action, Node, Server};
 use labrpc_sim::Link;
 use monitors::kv::{self, Conduct};
+use raft::core::Role;
 use scenario::{Run, ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -263,14 +264,14 @@ impl Attack {
         let servers = self.cluster.all();
         let Some(limit) = self.limits.log_bytes else { return Ok(()) };
         for (id, server) in servers.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
-            let bytes = server.raft().live_bytes();
-            let max_bytes = 8 * limit + 2 * server.raft().snapshot_bytes();
+            let bytes = server.raft().live_bytes;
+            let max_bytes = 8 * limit + 2 * server.raft().snapshot_bytes;
             if bytes > max_bytes {
                 let history = cluster
                     .counts
                     .snapshot_history
                     .borrow()
-                    .describe(id, server.raft().state().commit_index);
+                    .describe(id, server.raft().state.commit_index);
                 let expected = format!(
                     "It should be at most {max_bytes} bytes, because a snapshot is due at {limit} \
                      bytes."
@@ -291,7 +292,10 @@ impl Attack {
     async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
         let coordinator = self.cluster.await_coordinator(servers).await?;
         let agreed_ns = self.cluster.sim.now().as_nanos() as u64;
-        let get_state = || self.cluster.server(coordinator).map(|server| server.raft().get_state());
+        let get_state = || {
+            let state = self.cluster.server(coordinator)?.raft().state;
+            Some((state.term, state.role == Role::Leader))
+        };
         let before = get_state();
         let find_oldest = || {
             servers.iter().find_map(|server| {

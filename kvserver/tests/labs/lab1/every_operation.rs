@@ -2,12 +2,12 @@
 
 use crate::check::design_violation;
 use crate::harness::simulate_single_server;
-use crate::lone::SERVER;
+use crate::programs::{EXECUTE, Lone};
 use crate::repeats::{Repeats, emptying_calls};
 use crate::setup::Setup;
 use kvclient::protocol::{KvCall, KvOutcome, Op};
-use kvserver::Machine;
 use labrpc_sim::Options;
+use scenario::program::Program;
 use scenario::{Run, Scenario, ScenarioResult};
 use std::time::Duration;
 
@@ -37,22 +37,18 @@ fn every_operation(seed: u64) -> Run {
         world.sim.sleep(DAY).await;
         repeats.repeat("After a day").await?;
         repeats.finish().await?;
-        world
-            .sim
-            .on_sync(SERVER.into(), || check_empty_values().and_then(|()| check_old_sessions()))
+        check_empty_values(&world.server)?;
+        check_old_sessions(&world.server)
     })
 }
 
 /// Checks that no operation stores an empty value.
-fn check_empty_values() -> ScenarioResult {
+fn check_empty_values(server: &Program<Lone>) -> ScenarioResult {
     for (before, call) in emptying_calls("k") {
-        let mut machine = Machine::default();
-        if !before.is_empty() {
-            let put = KvCall::Put { key: "k".to_owned(), value: before.to_owned() };
-            machine.execute(Op { client_id: 1, op_id: 1 }, &put);
-        }
-        machine.execute(Op { client_id: 2, op_id: 1 }, &call);
-        if !machine.keys().is_empty() {
+        let put = KvCall::Put { key: "k".to_owned(), value: before.to_owned() };
+        let first = (!before.is_empty()).then_some((Op { client_id: 1, op_id: 1 }, put));
+        let operations = first.into_iter().chain([(Op { client_id: 2, op_id: 1 }, call.clone())]);
+        if server.call(&EXECUTE, operations.collect()).pop().is_none_or(|last| last.key_count > 0) {
             return Err(design_violation(
                 format!("After `{call}` on the value {before:?}, the machine stores the key."),
                 "A key with an empty value should not be stored. Otherwise deleted keys use memory \
@@ -65,18 +61,17 @@ fn check_empty_values() -> ScenarioResult {
 
 /// Checks that no session is evicted. This calls a machine directly, because the trace would be
 /// too long to read.
-fn check_old_sessions() -> ScenarioResult {
-    let mut machine = Machine::default();
-    let mut put = |client_id: u32, value: &str| {
-        let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
-        machine.execute(Op { client_id, op_id: 1 }, &call);
-        machine.read("k") == (KvOutcome::Value { value: value.to_owned() })
+fn check_old_sessions(server: &Program<Lone>) -> ScenarioResult {
+    let put = |client_id: u32| {
+        let call = KvCall::Put { key: "k".to_owned(), value: client_id.to_string() };
+        (Op { client_id, op_id: 1 }, call)
     };
-    for client_id in 1..=CLIENTS {
-        put(client_id, &client_id.to_string());
-    }
-    put(CLIENTS + 1, "last");
-    let Some(client_id) = (1..=CLIENTS).find(|id| put(*id, &id.to_string())) else { return Ok(()) };
+    let results = server.call(&EXECUTE, (1..=CLIENTS + 1).chain(1..=CLIENTS).map(put).collect());
+    let is_repeated = |id: &u32| {
+        let value = KvOutcome::Value { value: id.to_string() };
+        results.get((CLIENTS + id) as usize).is_none_or(|result| result.value == value)
+    };
+    let Some(client_id) = (1..=CLIENTS).find(is_repeated) else { return Ok(()) };
     let failure = design_violation(
         format!(
             "After {CLIENTS} clients had written, the machine executed the put of client \

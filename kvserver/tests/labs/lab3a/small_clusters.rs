@@ -175,9 +175,7 @@ fn read_at_follower(seed: u64) -> Run {
         for other in cluster.others(&[coordinator]) {
             let Some(server) = cluster.server(other) else { continue };
             let actual =
-                match select(pin!(server.raft().read()), pin!(cluster.sleep_ms(MAX_RESPONSE_MS)))
-                    .await
-                {
+                match select(pin!(server.read()), pin!(cluster.sleep_ms(MAX_RESPONSE_MS))).await {
                     Either::Left((Ok(_), _)) => "accepted the read".to_owned(),
                     Either::Left((Err(ProposeError::NotLeader(NotLeader { leader })), _))
                         if leader == Some(coordinator) =>

@@ -80,7 +80,7 @@ async fn grow_log(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
 async fn await_snapshots(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
     let committed = servers.iter().map(|server| cluster.commit_index(*server)).max().unwrap_or(0);
     let is_behind = |server: &&Server| {
-        cluster.server(**server).is_some_and(|server| server.raft().snapshot_index() < committed)
+        cluster.server(**server).is_some_and(|server| server.raft().snapshot_index < committed)
     };
     for _ in 0..100 {
         if !servers.iter().any(|server| is_behind(&server)) {

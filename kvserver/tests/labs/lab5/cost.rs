@@ -2,34 +2,23 @@
 //! millions of batches.
 
 use super::disk::Disk;
-use raft::core::Server;
-use raft_wal::recover::recover;
-use raft_wal::recovery::Recovery;
-use raft_wal::segment::{Batch, Segment, batches_read};
+use super::programs::{Cost, MEASURE};
 use raft_wal::specimen::long_log;
-use scenario::{ScenarioResult, total_allocated, unmet};
+use scenario::{ScenarioResult, unmet};
 
 /// How many times recovery may read or copy the log. One pass is enough; a quadratic recovery needs
 /// about a hundred.
 const MAX_PASSES: u64 = 20;
 
 /// Recovers one long segment, and then many short ones.
-pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
+pub(super) fn check_linear_cost(disk: &Disk) -> ScenarioResult {
     for (segment_count, per_segment, layout_description) in
         [(1, 400, "in one segment"), (200, 2, "in 200 segments")]
     {
         let segments = long_log(segment_count, per_segment);
         let batches = segment_count * per_segment;
         let bytes = segments.iter().map(|segment| segment.bytes.len() as u64).sum::<u64>();
-        let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
-        let mut log = Recovery::new(&mut accept);
-        let measure = async {
-            let before = (batches_read(), total_allocated());
-            // Other checks cover the result.
-            let _ = recover(segments.into_iter(), &mut log);
-            (batches_read() - before.0, total_allocated() - before.1)
-        };
-        let (reads, allocated_bytes) = disk.sim.on(Server(1).into(), measure).await;
+        let Cost { reads, allocated_bytes } = disk.program.call(&MEASURE, segments);
         let (cost, remedy) = if reads > MAX_PASSES * batches {
             (
                 format!("read a batch {reads} times"),

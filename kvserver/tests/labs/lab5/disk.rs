@@ -1,11 +1,12 @@
 //! The result of recovering a disk, and the checks on it.
 
+use super::programs::{RECOVER, RecoveryResult, START};
 use labrpc_sim::{Sim, Stream};
 use raft::core::Server;
-use raft_wal::recover::recover;
-use raft_wal::recovery::{Damage, Recovery, Tail};
-use raft_wal::segment::{BATCH_HEADER_BYTES, Batch, HEAD, Segment};
+use raft_wal::recovery::{Damage, Tail};
+use raft_wal::segment::{BATCH_HEADER_BYTES, Batch, HEAD};
 use raft_wal::specimen::{CrashImage, SimulatedLog, WrittenBatch};
+use scenario::program::Program;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::ops::RangeInclusive;
 
@@ -14,14 +15,7 @@ const SOURCE: &str = "Lab 5";
 /// The server whose disk is recovered.
 pub(super) struct Disk {
     pub(super) sim: Sim,
-}
-
-/// The result of recovering a disk.
-pub(super) struct RecoveryResult {
-    /// The accepted batches: their numbers and records.
-    accepted_batches: Vec<(u64, Vec<u8>)>,
-    result: Result<(), Damage>,
-    tail: Tail,
+    pub(super) program: Program<()>,
 }
 
 /// Returns random commands for one batch.
@@ -43,22 +37,22 @@ pub(super) fn segment_mut(image: &mut CrashImage, number: u64) -> &mut [u8] {
 
 impl Disk {
     pub(super) fn new(sim: Sim) -> Disk {
-        sim.start(Server(1).into());
-        Disk { sim }
+        let program = crate::programs::start(&sim, sim.start(Server(1).into()), &START, ());
+        Disk { sim, program }
     }
 
     /// Runs the student's recovery on this disk.
-    pub(super) async fn recover(&self, image: &CrashImage) -> RecoveryResult {
-        self.recover_with_invalid_batch(image, None).await
+    pub(super) fn recover(&self, image: &CrashImage) -> RecoveryResult {
+        self.program.call(&RECOVER, (image.segments.clone(), None))
     }
 
     /// Checks that recovery fails if the kit does not understand the records in this intact batch.
-    pub(super) async fn check_invalid_records(
+    pub(super) fn check_invalid_records(
         &self,
         image: &CrashImage,
         batch: &WrittenBatch,
     ) -> ScenarioResult {
-        let recovered = self.recover_with_invalid_batch(image, Some(batch.number)).await;
+        let recovered = self.program.call(&RECOVER, (image.segments.clone(), Some(batch.number)));
         if recovered.result.is_err() {
             return Ok(());
         }
@@ -73,27 +67,6 @@ impl Disk {
             "It should return that error. A crash cannot produce such a batch, and the server may \
              have acknowledged it.",
         ))
-    }
-
-    /// Runs the student's recovery. The records in batch number `invalid_batch` are rejected.
-    async fn recover_with_invalid_batch(
-        &self,
-        image: &CrashImage,
-        invalid_batch: Option<u64>,
-    ) -> RecoveryResult {
-        let segments = image.segments.clone().into_iter();
-        let mut accepted = Vec::new();
-        let mut accept = |_: &Segment, batch: &Batch<'_>| {
-            if invalid_batch == Some(batch.number) {
-                return Err("the batch contains an unknown kind of record".into());
-            }
-            accepted.push((batch.number, batch.records.to_vec()));
-            Ok(())
-        };
-        let mut log = Recovery::new(&mut accept);
-        let result = self.sim.on(Server(1).into(), async { recover(segments, &mut log) }).await;
-        let tail = log.tail;
-        RecoveryResult { accepted_batches: accepted, result, tail }
     }
 }
 

@@ -51,9 +51,9 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
 /// Fails immediately if recovery is not implemented, because building the servers takes minutes the
 /// first time.
 fn check_implemented() -> anyhow::Result<()> {
-    let run = run_disk_scenario("lab5_servers", 0, async |disk| {
+    let run = run_disk_scenario("lab5_servers", 0, |disk| {
         let log = new_log(0, true);
-        disk.recover(&log.power_cut(log.changes(), |_| true)).await;
+        disk.recover(&log.power_cut(log.changes(), |_| true));
         Ok(())
     });
     match run.ending {

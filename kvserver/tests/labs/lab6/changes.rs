@@ -3,9 +3,10 @@
 use super::DESIGN;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
+use super::programs::{CLOSE, OVERWRITE};
 use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::design_violation;
-use kvclient::shards::{Change, ConfigStore, GroupId, Layout, SHARDS, ShardConfig};
+use kvclient::shards::{Change, GroupId, Layout, SHARDS, ShardConfig};
 use scenario::{Run, Scenario, ScenarioResult};
 use std::time::Duration;
 
@@ -73,8 +74,7 @@ fn lost_races(seed: u64) -> Run {
         let task = Task::Reconfigure(Change::Leave(vec![G2]));
         let loser = world.start_controller(task, Some(only_commands));
         let is_swapping = || !loser.gate.blocked_lanes().is_empty();
-        let rival = world.new_client(None);
-        let mut store = ConfigStore::new(&rival);
+        let (_, rival) = world.new_administrator(None);
         for race in 0..RACES {
             world.wait_until(30_000, || is_swapping() || loser.has_returned()).await;
             if !is_swapping() || world.sim.now() > RACING_TIME {
@@ -84,12 +84,11 @@ fn lost_races(seed: u64) -> Run {
                 // The loser must not undo this change.
                 world.run_controller(Task::Reconfigure(Change::Join(vec![G3]))).await?;
             } else {
-                let node = rival.host.recorder().node();
-                world.sim.on(node, renumber(&mut store, world.layout().current)).await;
+                rival.call_async(&OVERWRITE, renumber(world.layout().current)).await;
             }
             loser.gate.admit(Lane::Layout);
         }
-        store.close();
+        rival.call(&CLOSE, ());
         loser.gate.open(None);
         loser.finish().await?;
         world.settle().await;
@@ -97,9 +96,8 @@ fn lost_races(seed: u64) -> Run {
     })
 }
 
-/// Carries out the shortest possible change: only the number of the configuration changes.
-async fn renumber(store: &mut ConfigStore, old: ShardConfig) {
+/// Returns the layouts of the shortest possible change, in which only the number changes.
+fn renumber(old: ShardConfig) -> Vec<Layout> {
     let new = ShardConfig { number: old.number + 1, ..old.clone() };
-    store.overwrite(&Layout::changing(&old, &new)).await;
-    store.overwrite(&Layout::stable(&new)).await;
+    vec![Layout::changing(&old, &new), Layout::stable(&new)]
 }

@@ -1,12 +1,13 @@
 //! The clients of a scenario.
 
 use super::DESIGN;
+use super::programs::START_ROUTER;
 use super::world::World;
 use crate::client::RawClient;
 use crate::repeats::Store;
 use kvclient::protocol::{KvCall, KvOutcome, Response, Server};
 use kvclient::remote::until;
-use kvclient::shards::{GroupId, Layout, Network, SHARDS, Shard, ShardClient, shard_of};
+use kvclient::shards::{GroupId, Layout, SHARDS, Shard, shard_of};
 use kvclient::{KvError, Patience};
 use labrpc::Host;
 use labrpc::schema::Node;
@@ -31,7 +32,7 @@ pub(super) struct Client {
     world: World,
     pub(super) host: Rc<dyn Host>,
     timeout: Duration,
-    client: ShardClient,
+    client: crate::client::Client,
 }
 
 impl World {
@@ -50,11 +51,13 @@ impl World {
         timeout: Duration,
         pause: Duration,
     ) -> Client {
-        let network = self.new_client(None);
+        let host = self.new_client();
         // The router needs no timeout for an attempt, because the clerks have their own.
         let patience = Patience { operation: timeout, pause, attempt: timeout + 2 * GRACE };
-        let client = ShardClient::start(&network, client_id(&network), layout, patience);
-        Client { world: self.clone(), host: network.host, timeout, client }
+        let argument = (self.directory(), layout, patience);
+        let program = self.start_program(host.clone(), None, &START_ROUTER, argument);
+        let client = crate::client::Client::new(host.clone(), program);
+        Client { world: self.clone(), host, timeout, client }
     }
 
     pub(super) fn raw_client(&self) -> GroupClient {
@@ -73,7 +76,7 @@ impl World {
 
 impl Store for World {
     fn new_raw_client(&self) -> RawClient {
-        RawClient::start(&self.sim, self.new_client(None).host)
+        RawClient::start(&self.sim, self.new_client())
     }
 
     fn all_servers(&self) -> Vec<Server> {
@@ -85,13 +88,6 @@ impl Store for World {
     }
 }
 
-fn client_id(network: &Network) -> u32 {
-    let Node::Client(id) = network.host.recorder().node() else {
-        unreachable!("the node is a client")
-    };
-    id
-}
-
 impl Client {
     pub(super) fn node(&self) -> Node {
         self.host.recorder().node()
@@ -100,13 +96,12 @@ impl Client {
     /// Runs an operation. Returns `None` if the router does not return, even after its timeout.
     pub(super) async fn try_run(&mut self, call: KvCall) -> Option<Result<KvOutcome, KvError>> {
         let end = self.host.now() + self.timeout + GRACE;
-        let node = self.node();
-        until(&*self.host, end, self.world.sim.on(node, self.client.operate(call))).await
+        until(&*self.host, end, self.client.operate(call)).await
     }
 
     /// Runs an operation, however long it takes.
     pub(super) async fn run_without_timeout(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
-        self.world.sim.on(self.node(), self.client.operate(call)).await
+        self.client.operate(call).await
     }
 
     /// Runs an operation that must succeed. The judge checks its result.
@@ -144,7 +139,7 @@ impl Client {
     }
 
     pub(super) fn stop(self) {
-        self.world.sim.on_sync(self.node(), || self.client.stop());
+        self.client.stop();
     }
 }
 

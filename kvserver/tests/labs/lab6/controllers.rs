@@ -2,13 +2,14 @@
 
 use super::gate::{Gate, Quota};
 use super::lab6a::names;
+use super::programs::{CONTROL, REPEAT};
 use super::world::World;
 use crate::check::design_violation;
-use kvclient::shards::protocol::GroupRpcRequest;
-use kvclient::shards::{Change, Controller, GroupId, Groups, ShardConfig};
+use kvclient::shards::{Change, GroupId, ShardConfig};
+use labrpc::Recorder;
 use labrpc::schema::{Event, Node};
-use labrpc::{Recorder, decode};
 use scenario::{Expectation, ScenarioResult};
+use serde::{Deserialize, Serialize};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,7 +19,7 @@ use std::rc::Rc;
 const CHANGE_MS: u64 = 30_000;
 
 /// What a controller is asked to do.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Task {
     /// Lab 6B: carry out a change as the only controller.
     Alone(Change),
@@ -78,9 +79,9 @@ impl World {
     pub(super) fn start_controller(&self, task: Task, quota: Option<Quota>) -> RunningController {
         let gate = Rc::new(Gate::default());
         gate.open(quota);
-        let network = self.new_client(Some(gate.clone()));
+        let (host, program) = self.new_administrator(Some(gate.clone()));
         let world = self.clone();
-        let recorder = network.host.recorder().clone();
+        let recorder = host.recorder().clone();
         let running = RunningController {
             world: world.clone(),
             recorder,
@@ -89,18 +90,10 @@ impl World {
             result: Rc::default(),
         };
         let result = running.result.clone();
-        network.host.clone().spawn(Box::pin(async move {
+        host.clone().spawn(Box::pin(async move {
             let start_number = world.layout().latest().number;
-            let mut controller = Controller::start(&network, task.change());
-            let mut returned_config = None;
-            match &task {
-                Task::Alone(change) => controller.reconfigure_alone(change).await,
-                Task::Reconfigure(change) => controller.reconfigure(change).await,
-                Task::TakeOver => returned_config = Some(controller.take_over().await),
-            }
-            controller.stop();
-            let outcome =
-                world.check_return(network.host.recorder(), &task, start_number, returned_config);
+            let returned_config = program.call_async(&CONTROL, task.clone()).await;
+            let outcome = world.check_return(host.recorder(), &task, start_number, returned_config);
             result.get_or_init(|| outcome);
         }));
         running
@@ -199,15 +192,13 @@ impl World {
     pub(super) async fn repeat_commands(&self) {
         let mut sent: Vec<_> = self.sent_commands.borrow().iter().cloned().collect();
         self.sim.stream(&format!("duplicates of {}", sent.len())).shuffle(&mut sent);
-        let network = self.new_client(None);
+        let (host, program) = self.new_administrator(None);
         let task = "repeat earlier commands".to_owned();
-        network.host.recorder().record(Event::ControllerStart { task }, None, None);
-        let groups = Groups::new(&network);
+        host.recorder().record(Event::ControllerStart { task }, None, None);
         for (group, bytes) in sent {
-            let Ok(GroupRpcRequest::Command { command }) = decode(&bytes) else { continue };
             if self.groups().contains(&group) && !self.running(group).is_empty() {
                 self.wait_until(5_000, || self.leader(group).is_some()).await;
-                groups.send(group, &command).await;
+                program.call_async(&REPEAT, (group, bytes)).await;
             }
         }
     }

@@ -2,9 +2,10 @@
 //! repeat them.
 
 use kvclient::protocol::{KvRpcRequest, SERVICE};
-use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpcRequest, variant_name};
+use kvclient::shards::protocol::GROUP_SERVICE;
 use kvclient::shards::{GroupId, Shard};
 use labrpc::{LocalBoxFuture, Packet, Wire, decode};
+use serde::Deserialize;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -17,6 +18,13 @@ use tarpc::client::RpcError;
 pub(super) type Message = (GroupId, Vec<u8>);
 /// The distinct commands that have been sent.
 pub(super) type SentCommands = Rc<RefCell<BTreeSet<Message>>>;
+
+/// The start of a `GroupRpcRequest`. The step that follows has a type of the student's, which the
+/// grader's judge does not know.
+#[derive(Deserialize)]
+enum RequestHead {
+    Command { shard: Shard, config: u64 },
+}
 
 /// What a message changes. Messages in different lanes commute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,18 +80,19 @@ impl Gate {
         self.open(quota);
     }
 
-    /// Describes the first message that exceeds a lane's quota.
-    pub(super) fn describe_blocked(&self, lane: Lane) -> String {
+    /// Describes the first message that exceeds a lane's quota. `step_name` decodes a command.
+    pub(super) fn describe_blocked(
+        &self,
+        lane: Lane,
+        step_name: impl FnOnce(Vec<u8>) -> Option<String>,
+    ) -> String {
         let passed_count =
             self.quota.borrow().as_ref().and_then(|quota| quota.get(&lane).copied()).unwrap_or(0);
         let (group, bytes) = &self.lanes.borrow()[&lane][passed_count];
         match (lane, decode(bytes)) {
-            (Lane::Shard(shard), Ok(GroupRpcRequest::Command { command })) => {
-                format!(
-                    "`{}` shard {shard} at {group}, for configuration {}",
-                    variant_name(&command.step),
-                    command.config
-                )
+            (Lane::Shard(shard), Ok(RequestHead::Command { config, .. })) => {
+                let step = step_name(bytes.clone()).unwrap_or_default();
+                format!("`{step}` shard {shard} at {group}, for configuration {config}")
             }
             _ => "write the layout".to_owned(),
         }
@@ -121,9 +130,9 @@ impl GatedWire {
     /// Returns a message's lane, or `None` if it changes nothing.
     fn lane(&self, body: &[u8]) -> Option<Lane> {
         match self.service {
-            GROUP_SERVICE => decode(body)
-                .ok()
-                .map(|GroupRpcRequest::Command { command }| Lane::Shard(command.shard)),
+            GROUP_SERVICE => {
+                decode(body).ok().map(|RequestHead::Command { shard, .. }| Lane::Shard(shard))
+            }
             SERVICE => {
                 matches!(decode(body), Ok(KvRpcRequest::Request { .. })).then_some(Lane::Layout)
             }

@@ -3,9 +3,11 @@
 use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{GRACE, Workload, append, get};
+use super::programs::{REBALANCE, START_ADMINISTRATOR};
 use super::world::{G1, G2, G3, Setup, config, simulate};
 use crate::check::design_violation;
-use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
+use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig};
+use labrpc::schema::Node;
 use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -45,12 +47,16 @@ const ADVERSARY: Scenario = Scenario {
 type Check = fn(&ShardConfig, &BTreeSet<GroupId>, &ShardConfig) -> Option<(String, String)>;
 
 /// Checks the configurations for a random sequence of changes. Some have more groups than shards.
-fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
-    let setting = Setup::new(name, 0, &[G1]).setting(seed);
+/// With `is_repeated`, each one is computed twice.
+fn check_assignments(seed: u64, name: &'static str, check: Check, is_repeated: bool) -> Run {
+    let setup = Setup::new(name, 0, &[G1]);
     scenario::judged(
-        setting,
+        setup.setting(seed),
         |_| {},
         move |sim| async move {
+            let host = sim.start(Node::Client(1));
+            let program =
+                crate::programs::start(&sim, host, &START_ADMINISTRATOR, setup.directory());
             let mut rng = sim.stream("groups");
             let mut old = config(1, &[G1]);
             for step in 0..200 {
@@ -63,8 +69,12 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
                         groups.remove(&group);
                     }
                 }
-                let new = rebalance(&old, &groups);
+                let rebalance = || program.call(&REBALANCE, (old.clone(), groups.clone()));
+                let new = rebalance();
                 check_assignment(&old, &groups, &new, check)?;
+                if let Some(second) = is_repeated.then(rebalance) {
+                    check_assignment(&old, &groups, &new, |_, _, new| check_repeat(new, &second))?;
+                }
                 // Continue with the same numbers of shards in another order, which another solution
                 // could have chosen.
                 old = ShardConfig { groups, ..new };
@@ -79,7 +89,7 @@ pub(super) fn check_assignment(
     old: &ShardConfig,
     groups: &BTreeSet<GroupId>,
     new: &ShardConfig,
-    check: Check,
+    check: impl FnOnce(&ShardConfig, &BTreeSet<GroupId>, &ShardConfig) -> Option<(String, String)>,
 ) -> ScenarioResult {
     let Some((violation, expected)) = check(old, groups, new) else { return Ok(()) };
     let [before, after] = [old, new].map(|config| names(&config.owners));
@@ -141,7 +151,7 @@ const BALANCED: Scenario = Scenario {
 };
 
 fn balanced(seed: u64) -> Run {
-    check_assignments(seed, BALANCED.name, check_balance)
+    check_assignments(seed, BALANCED.name, check_balance, false)
 }
 
 const FEW_MOVES: Scenario = Scenario {
@@ -156,7 +166,7 @@ const FEW_MOVES: Scenario = Scenario {
 };
 
 fn few_moves(seed: u64) -> Run {
-    check_assignments(seed, FEW_MOVES.name, check_moves)
+    check_assignments(seed, FEW_MOVES.name, check_moves, false)
 }
 
 pub(super) fn check_moves(
@@ -192,14 +202,14 @@ const DETERMINISTIC: Scenario = Scenario {
 };
 
 fn deterministic(seed: u64) -> Run {
-    check_assignments(seed, DETERMINISTIC.name, |old, groups, new| {
-        let second = rebalance(old, groups);
-        let expected =
-            "The result should depend only on the arguments, and not on the order of a HashMap.";
-        let violation =
-            || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
-        check_balance(old, groups, new).or_else(|| (second != *new).then(violation))
-    })
+    check_assignments(seed, DETERMINISTIC.name, check_balance, true)
+}
+
+fn check_repeat(first: &ShardConfig, second: &ShardConfig) -> Option<(String, String)> {
+    let expected =
+        "The result should depend only on the arguments, and not on the order of a HashMap.";
+    (second != first)
+        .then(|| (format!("a second call gives {}", names(&second.owners)), expected.to_owned()))
 }
 
 const OWN_SHARDS: Scenario = Scenario {

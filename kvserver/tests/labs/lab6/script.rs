@@ -184,7 +184,8 @@ fn print_choices(world: &World, controllers: &[RunningController]) {
             let name =
                 if let Lane::Shard(shard) = lane { shard.to_string() } else { "layout".to_owned() };
             let step = format!("send {} {name}", controller.node());
-            print(world, format!("{step:<16}{}", controller.gate.describe_blocked(lane)));
+            let message = controller.gate.describe_blocked(lane, |bytes| world.step_name(bytes));
+            print(world, format!("{step:<16}{message}"));
         }
     }
 }

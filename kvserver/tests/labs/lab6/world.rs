@@ -3,18 +3,24 @@
 //! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
 
 use super::gate::{Gate, GatedWire, SentCommands};
+use super::programs::{
+    Administrator, CLOSE, GroupSettings, OVERWRITE, START_ADMINISTRATOR, START_GROUP_SERVER,
+    START_STORE, STEP_NAME, STORED,
+};
 use crate::check::design_violation;
-use kvclient::protocol::SERVICE;
-use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
-use kvclient::shards::{ConfigStore, Directory, GroupId, Layout, Network, SHARDS, ShardConfig};
-use kvserver::shards::{ConfigServer, GroupServer};
-use kvserver::{Limits, PeerEnds, handlers};
-use labrpc::Wire;
+use crate::programs::{self, RunningServer, ServerSettings};
+use kvclient::shards::protocol::GROUP_SERVICE;
+use kvclient::shards::{Directory, GroupId, Layout, SHARDS, ShardConfig};
+use kvserver::Limits;
+use kvserver::shards::ConfigServer;
 use labrpc::schema::{Event, Header, Node, RunId, SCHEMA};
+use labrpc::{Host, Wire};
 use labrpc_sim::{Link, Options, Sim};
 use monitors::shards::Observer;
 use raft::core::{Config, Durability, Role, Server};
+use scenario::program::{Program, Start};
 use scenario::{Expectation, Run, ScenarioResult, Setting, unmet};
+use serde::Serialize;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,7 +30,6 @@ pub(super) const G1: GroupId = GroupId(1);
 pub(super) const G2: GroupId = GroupId(2);
 pub(super) const G3: GroupId = GroupId(3);
 const STORE: Server = Server(1);
-const RAFT: &str = "raft";
 /// How long a group may keep a shard after the change that moved it away, in virtual milliseconds.
 const DELETION_MS: u64 = 5_000;
 /// The duration of a long outage in virtual seconds: time for 1,100 attempts at a command.
@@ -95,7 +100,7 @@ impl Setup {
         }
     }
 
-    fn directory(&self) -> Directory {
+    pub(super) fn directory(&self) -> Directory {
         let servers_of =
             |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
         Directory {
@@ -149,8 +154,8 @@ pub(super) struct World {
     pub(super) sent_commands: SentCommands,
     setup: Rc<Setup>,
     directory: Rc<Directory>,
-    store: ConfigServer,
-    running: Rc<RefCell<BTreeMap<Server, GroupServer>>>,
+    store: Program<ConfigServer>,
+    running: Rc<RefCell<BTreeMap<Server, RunningServer>>>,
     client_count: Rc<Cell<u32>>,
 }
 
@@ -164,8 +169,7 @@ impl World {
         for (group, servers) in directory.groups.clone() {
             sim.controller().record(Event::GroupFormed { group, servers }, None, None);
         }
-        let host = sim.start(STORE.into());
-        let store = ConfigServer::start(host.clone(), STORE);
+        let store = programs::start(&sim, sim.start(STORE.into()), &START_STORE, STORE);
         let world = World {
             sim,
             observer,
@@ -176,12 +180,10 @@ impl World {
             running: Rc::default(),
             client_count: Rc::default(),
         };
-        world.sim.serve(STORE.into(), SERVICE, handlers::config(&host, world.store.clone()));
-        world.sim.serve(STORE.into(), LAYOUT_SERVICE, handlers::layout(&host, world.store.clone()));
-        let network = world.new_client(None);
-        let mut admin = ConfigStore::new(&network);
-        world.sim.on(network.host.recorder().node(), admin.overwrite(&world.setup.layout)).await;
-        admin.close();
+        let administrator = world.new_administrator(None).1;
+        administrator.call_async(&OVERWRITE, vec![world.setup.layout.clone()]).await;
+        administrator.call(&CLOSE, ());
+        drop(administrator);
         for group in world.groups() {
             world.start_group(group);
         }
@@ -192,17 +194,18 @@ impl World {
         Ok(world)
     }
 
-    /// Starts a node and connects it to the servers, through a gate if there is one.
-    fn start_node(&self, node: Node, gate: Option<Rc<Gate>>) -> Network {
-        let sim = self.sim.clone();
+    /// Starts a program on a host, and connects it to the servers, through a gate if there is one.
+    pub(super) fn start_program<P, A: Serialize>(
+        &self,
+        host: Rc<dyn Host>,
+        gate: Option<Rc<Gate>>,
+        start: &Start<P, A>,
+        argument: A,
+    ) -> Program<P> {
+        let direct = programs::dial(&self.sim, host.recorder().node());
         let sent = self.sent_commands.clone();
         let dial = move |to: Server, service| -> Rc<dyn Wire> {
-            let wire = sim.wire(
-                node,
-                to.into(),
-                service,
-                if service == RAFT { raft::describe } else { |_, _| None },
-            );
+            let wire = direct(to, service);
             if service != GROUP_SERVICE && gate.is_none() {
                 return wire;
             }
@@ -214,17 +217,30 @@ impl World {
                 gate: gate.clone(),
             })
         };
-        Network {
-            host: self.sim.start(node),
-            directory: self.directory.clone(),
-            dial: Rc::new(dial),
-        }
+        Program::start(&self.sim, host, Rc::new(dial), start, argument)
     }
 
     /// Starts the node of the next client or controller.
-    pub(super) fn new_client(&self, gate: Option<Rc<Gate>>) -> Network {
+    pub(super) fn new_client(&self) -> Rc<dyn Host> {
         self.client_count.set(self.client_count.get() + 1);
-        self.start_node(Node::Client(self.client_count.get()), gate)
+        self.sim.start(Node::Client(self.client_count.get()))
+    }
+
+    pub(super) fn new_administrator(
+        &self,
+        gate: Option<Rc<Gate>>,
+    ) -> (Rc<dyn Host>, Program<Administrator>) {
+        let host = self.new_client();
+        (host.clone(), self.start_program(host, gate, &START_ADMINISTRATOR, self.directory()))
+    }
+
+    pub(super) fn directory(&self) -> Directory {
+        Directory::clone(&self.directory)
+    }
+
+    /// Returns the name of the step in an encoded command.
+    pub(super) fn step_name(&self, command: Vec<u8>) -> Option<String> {
+        self.store.call(&STEP_NAME, command)
     }
 
     /// Starts the servers of a group that are down.
@@ -238,36 +254,18 @@ impl World {
 
     pub(super) fn start_server(&self, me: Server) {
         let group = GroupId(me.0 / 10);
-        let network = self.start_node(me.into(), None);
-        let connect_peer = |to| PeerEnds {
-            server: to,
-            raft: network.connect(to, RAFT),
-            kv: network.connect(to, SERVICE),
-        };
-        let peers =
-            self.servers(group).into_iter().filter(|to| *to != me).map(connect_peer).collect();
         let config = Config::new(self.servers(group), Durability::Real);
         let limits =
             Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
-        let start = || {
-            GroupServer::start(
-                &network,
-                (group, me),
-                self.setup.initial_config.clone(),
-                peers,
-                config,
-                limits,
-            )
+        let settings = GroupSettings {
+            directory: self.directory(),
+            group,
+            initial_config: self.setup.initial_config.clone(),
+            server: ServerSettings { me, config, limits },
         };
-        let server =
-            self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
-        let host = &network.host;
-        let recorder = host.recorder().clone();
-        let raft = server.kv().raft().service().into_handler(me, Rc::new(move || recorder.last()));
-        self.sim.serve(me.into(), RAFT, raft);
-        self.sim.serve(me.into(), SERVICE, handlers::replicated(host, server.kv().clone()));
-        self.sim.serve(me.into(), GROUP_SERVICE, handlers::group(host, server.clone()));
-        self.running.borrow_mut().insert(me, server);
+        let host = self.sim.start(me.into());
+        let program = self.start_program(host, None, &START_GROUP_SERVER, settings);
+        self.running.borrow_mut().insert(me, RunningServer(program));
     }
 
     pub(super) fn crash_group(&self, group: GroupId) {
@@ -285,15 +283,14 @@ impl World {
     }
 
     /// Returns the servers of a group that are running.
-    pub(super) fn running(&self, group: GroupId) -> Vec<(Server, GroupServer)> {
+    pub(super) fn running(&self, group: GroupId) -> Vec<(Server, RunningServer)> {
         let live_servers =
             self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
         live_servers.map(|server| (server, self.running.borrow()[&server].clone())).collect()
     }
 
     pub(super) fn leader(&self, group: GroupId) -> Option<Server> {
-        let states =
-            self.running(group).into_iter().map(|(id, server)| (server.kv().raft().state(), id));
+        let states = self.running(group).into_iter().map(|(id, server)| (server.raft().state, id));
         states
             .filter(|(state, _)| state.role == Role::Leader)
             .max_by_key(|(state, _)| state.term)
@@ -312,7 +309,7 @@ impl World {
     }
 
     pub(super) fn layout(&self) -> Layout {
-        self.store.stored().unwrap_or_else(|| self.setup.layout.clone())
+        self.store.observe(&STORED).unwrap_or_else(|| self.setup.layout.clone())
     }
 
     pub(super) async fn sleep_ms(&self, ms: u64) {
@@ -350,12 +347,11 @@ impl World {
     pub(super) async fn restart_from_snapshots(&self, groups: &[GroupId]) -> ScenarioResult {
         for group in groups.iter().copied() {
             self.await_leader(group).await?;
-            let kv_servers =
-                || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
+            let kv_servers = || self.running(group).into_iter().map(|(_, server)| server);
             let commit_index =
-                kv_servers().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
+                kv_servers().map(|server| server.raft().state.commit_index).max().unwrap_or(0);
             let is_saved =
-                || kv_servers().all(|server| server.raft().snapshot_index() >= commit_index);
+                || kv_servers().all(|server| server.raft().snapshot_index >= commit_index);
             let mut client = self.raw_client();
             // Deleting a long key that does not exist makes the log grow, but not the data.
             let filler = kvclient::protocol::KvCall::Delete { key: "0".repeat(500) };

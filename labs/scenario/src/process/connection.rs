@@ -9,7 +9,7 @@ use crate::{endless_loops, guard, watchdog};
 use anyhow::bail;
 use labrpc::{NotImplemented, decode};
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck as WhyStuck};
-use labrpc_sim::{Abort, Stream, current_turn};
+use labrpc_sim::{Abort, Misuse as NodeMisuse, Refused, Stream, current_turn};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io::ErrorKind;
 use std::os::unix::net::UnixStream;
@@ -71,9 +71,8 @@ pub fn connect(seed: u64) -> Option<RequestHandler> {
         Ok(stream) => Connection { stream, reader: Reader::default() },
         Err(error) => give_up(format!("Cannot start a process for a server: {error}")),
     };
-    if let Err(error) = connection.begin(seed) {
-        connection.fail(&error);
-    }
+    // If the process is gone, the first request finds out why.
+    let _ = connection.begin(seed);
     Some(Box::new(move |request| connection.send_request(request)))
 }
 
@@ -116,9 +115,13 @@ impl Connection {
                 }
                 Ok((frame::ENDED, end)) => match decode(&end) {
                     Ok(end) => end_as_reported(end),
-                    Err(_) => end_as_lost("reported its exit in an unknown format"),
+                    Err(_) => reject("reported its exit in an unknown format"),
                 },
-                Ok(_) => end_as_lost("sent an invalid response"),
+                Ok((frame::NOT_STARTED, error)) => give_up(format!(
+                    "Cannot start a process for a server: {}",
+                    String::from_utf8_lossy(&error[..error.len().min(200)])
+                )),
+                Ok(_) => reject("sent an invalid response"),
                 Err(error) => self.fail(&error),
             }
         }
@@ -132,9 +135,11 @@ impl Connection {
                     watchdog::response_timeout().as_secs()
                 ))
             }
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => end_as_lost("stopped responding"),
-            ErrorKind::InvalidData => end_as_lost("sent more data than any server should need to"),
-            _ => end_as_lost("exited without reporting a reason"),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => reject("stopped responding"),
+            ErrorKind::InvalidData => reject("sent more data than any server should need to"),
+            // The system may have killed it to free memory.
+            _ if !guard::has_full_limits() => give_up("A server's process has exited".to_owned()),
+            _ => reject("exited without reporting a reason"),
         }
     }
 }
@@ -156,7 +161,8 @@ fn end(ending: Ending) -> ! {
     std::panic::resume_unwind(Box::new("the code ended its process"))
 }
 
-fn end_as_lost(description: &'static str) -> ! {
+/// Ends this run, because a server's process has misbehaved as described.
+pub(super) fn reject(description: &'static str) -> ! {
     end(Ending::ProcessLost { turn: current_turn(), how: description })
 }
 
@@ -172,11 +178,12 @@ fn end_as_reported(termination: Termination) -> ! {
         }
         Termination::Misused { what: misuse, place } => {
             let misuse = match misuse {
-                Misuse::Sleep(time) => ThreadMisuse::Sleep(time),
-                Misuse::Thread => ThreadMisuse::Thread,
-                Misuse::Wait => ThreadMisuse::Wait,
+                Misuse::Sleep(time) => NodeMisuse::Thread(ThreadMisuse::Sleep(time)),
+                Misuse::Thread => NodeMisuse::Thread(ThreadMisuse::Thread),
+                Misuse::Wait => NodeMisuse::Thread(ThreadMisuse::Wait),
+                Misuse::SpawnBlocking => NodeMisuse::Tokio(Refused::SpawnBlocking),
+                Misuse::BlockInPlace => NodeMisuse::Tokio(Refused::BlockInPlace),
             };
-            let misuse = labrpc_sim::Misuse::Thread(misuse);
             Ending::Aborted(Abort::Misused { node, t_ns, what: misuse, place })
         }
         Termination::Stuck { reason, location, functions } => {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 
-/// Maximum length of a frame in bytes. The largest frame in a correct run, a log or a snapshot, is
-/// a few hundred kilobytes.
-const MAX_CONTENT_BYTES: usize = 4 << 20;
+/// Maximum length of a frame in bytes. The largest frame in a correct run, a server's disk, is
+/// a few megabytes.
+const MAX_CONTENT_BYTES: usize = 64 << 20;
 /// Size of the length and kind fields, in bytes.
 const HEADER_BYTES: usize = 5;
 /// Number of bytes to read at once.
@@ -22,6 +22,8 @@ pub(super) const RESPONSE: u8 = 2;
 pub(super) const PRINTED: u8 = 3;
 /// The last frame from the process: how the code under test terminated it.
 pub(super) const ENDED: u8 = 4;
+/// The only frame if no process could be started: the system's error message.
+pub(super) const NOT_STARTED: u8 = 5;
 
 /// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the
 /// receiver.
@@ -94,12 +96,14 @@ pub(super) enum Termination {
     Stuck { reason: Stuck, location: Option<String>, functions: Vec<String> },
 }
 
-/// [`labrpc_interpose::Misuse`] in a serializable form.
+/// [`labrpc_sim::Misuse`] in a serializable form.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Misuse {
     Sleep(std::time::Duration),
     Thread,
     Wait,
+    SpawnBlocking,
+    BlockInPlace,
 }
 
 /// [`labrpc_interpose::Stuck`] in a serializable form.

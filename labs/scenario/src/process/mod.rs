@@ -13,7 +13,8 @@
 //! - Invalid, missing or late data from a server process always results in an error message. Data
 //!   size, wait time and memory use are all bounded.
 //!
-//! This module does not interpret requests and responses.
+//! A process runs either a Raft core, whose requests this module does not interpret, or a whole
+//! server or client ([`program`]).
 //!
 //! Decision: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the
 //! program for each incarnation, which takes 3 ms; reusing a process, because the code could have
@@ -28,6 +29,11 @@ mod connection;
 mod cpu;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod frame;
+#[cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu")),
+    allow(dead_code, unused_imports, reason = "no program runs in another process")
+)]
+pub mod program;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod serve;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
@@ -36,6 +42,7 @@ mod server_process;
 use connection as serve;
 
 pub use connection::connect;
+use connection::reject;
 pub(crate) use connection::{take_ending, use_cores};
 pub(crate) use serve::serve;
 

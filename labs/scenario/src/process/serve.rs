@@ -1,9 +1,9 @@
 //! The program that accepts connections and forks a process for each.
 
-use super::{RequestHandler, server_process};
+use super::{RequestHandler, frame, server_process};
 use anyhow::{Context, anyhow, bail};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::parent_id;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow
     // hash map keys.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
     let acceptor =
-        std::thread::Builder::new().name(name).spawn(move || accept(&listener, new_handler));
+        std::thread::Builder::new().name(name).spawn(move || accept(listener, new_handler));
     let acceptor = acceptor.context("cannot start a thread")?;
     while parent_id() == parent && !acceptor.is_finished() {
         std::thread::sleep(PARENT_CHECK_INTERVAL);
@@ -36,15 +36,22 @@ pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow
 }
 
 /// Accepts connections until an error occurs.
-fn accept(listener: &UnixListener, new_handler: fn() -> RequestHandler) -> anyhow::Result<()> {
+fn accept(listener: UnixListener, new_handler: fn() -> RequestHandler) -> anyhow::Result<()> {
     server_process::prepare();
     loop {
         let (stream, _) = listener.accept().context("cannot accept connections")?;
-        if let Err(error) = fork_server(stream, new_handler) {
-            // The other side notices that the connection has closed.
-            eprintln!("error: cannot start a process for a server: {error}");
-        }
         reap_children();
+        match labrpc_interpose::fork() {
+            Ok(true) => {
+                drop(listener);
+                server_process::run(stream, new_handler)
+            }
+            Ok(false) => {}
+            // If this fails too, the other side is gone.
+            Err(error) => {
+                drop(frame::send(&stream, frame::NOT_STARTED, &[error.to_string().as_bytes()]));
+            }
+        }
     }
 }
 
@@ -53,8 +60,4 @@ fn reap_children() {
     while waitpid(None, Some(WaitPidFlag::WNOHANG))
         .is_ok_and(|status| status != WaitStatus::StillAlive)
     {}
-}
-
-fn fork_server(stream: UnixStream, new_handler: fn() -> RequestHandler) -> std::io::Result<()> {
-    if labrpc_interpose::fork()? { server_process::run(stream, new_handler) } else { Ok(()) }
 }

@@ -2,11 +2,11 @@
 //! test terminates the process.
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
-use super::{RequestHandler, cpu};
+use super::{RequestHandler, cpu, program};
 use crate::{guard, watchdog};
 use labrpc::encode;
 use labrpc_interpose::{Limits, Misuse as ThreadMisuse, Stuck as StuckThread};
-use labrpc_sim::Abort;
+use labrpc_sim::{Abort, Refused};
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigEvent, SigevNotify, Signal, raise};
 use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
@@ -17,9 +17,9 @@ use std::os::unix::net::UnixStream;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// CPU time limit per process, in seconds. Correct code needs well under 1% of it, and infinite
+/// CPU time limit per process, in seconds. Correct code needs a few percent of it, and infinite
 /// loops are detected sooner.
-const MAX_CPU_SECONDS: u64 = 30;
+const MAX_CPU_SECONDS: u64 = 300;
 /// Printed text is flushed once it reaches this many bytes, or else along with the response.
 const PRINT_BUFFER_BYTES: usize = 32 << 10;
 /// Maximum number of printed bytes per process; the rest is dropped. A run's trace has a lower
@@ -79,6 +79,14 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
         timer.set(expiration, TimerSetTimeFlags::empty())?;
         let result = labrpc_sim::run_standalone(|| handler(request.get(16..).unwrap_or_default()));
         send_prints();
+        if let Some((call, location)) = program::take_refused_call() {
+            let misuse = match call {
+                Refused::SpawnBlocking => Misuse::SpawnBlocking,
+                Refused::BlockInPlace => Misuse::BlockInPlace,
+            };
+            let place = Some(labrpc_sim::file_and_line(location));
+            return send_termination(&Termination::Misused { what: misuse, place });
+        }
         match result {
             Ok(bytes) => frame::send(stream, frame::RESPONSE, &[&bytes])?,
             Err(abort) => return send_termination(&termination_for(abort)),
@@ -112,7 +120,12 @@ fn termination_for(abort: Abort) -> Termination {
 }
 
 fn send_termination(termination: &Termination) -> std::io::Result<()> {
-    CLIENT.get().map_or(Ok(()), |client| frame::send(client, frame::ENDED, &[&encode(termination)]))
+    let Some(client) = CLIENT.get() else { return Ok(()) };
+    if let Some(response) = program::interrupt() {
+        // If it is too long, the report lacks the last events.
+        let _ = frame::send(client, frame::RESPONSE, &[&response]);
+    }
+    frame::send(client, frame::ENDED, &[&encode(termination)])
 }
 
 /// Called on the stuck thread. Exits the process.
@@ -140,6 +153,9 @@ fn capture_print(text: Arguments<'_>) -> bool {
     // Formatting the text may itself print.
     let text = text.to_string();
     PRINTED_BYTES.set(PRINTED_BYTES.get() + text.len());
+    if program::capture_print(&text) {
+        return true;
+    }
     let is_full = PRINTED.with_borrow_mut(|printed| {
         // Writing to a string cannot fail.
         let _ = printed.write_str(&text);

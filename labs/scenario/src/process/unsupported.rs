@@ -13,6 +13,10 @@ pub fn connect(_seed: u64) -> Option<RequestHandler> {
     None
 }
 
+pub(super) fn reject(description: &'static str) -> ! {
+    unreachable!("no process can have {description}, because there is none")
+}
+
 pub(crate) fn take_ending() -> Option<Ending> {
     None
 }

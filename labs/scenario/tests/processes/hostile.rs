@@ -92,7 +92,7 @@ pub(super) fn invalid_responses_are_reported() {
             0 => return false,
             1 => garbage,
             2 => frame(ENDED, &garbage),
-            3 => frame(random.draw(5..=255) as u8, request),
+            3 => frame(random.draw(6..=255) as u8, request),
             4 => [&u32::MAX.to_le_bytes()[..], &[RESPONSE]].concat(),
             // Prints forever.
             _ => {

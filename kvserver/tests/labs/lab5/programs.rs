@@ -1,0 +1,60 @@
+//! The student's recovery, as a program. The disks and the expected results stay with the scenario.
+
+use raft_wal::recover::recover;
+use raft_wal::recovery::{Damage, Recovery, Tail};
+use raft_wal::segment::{Batch, Segment, batches_read};
+use scenario::program::{Entry, Function, Start};
+use scenario::total_allocated;
+use serde::{Deserialize, Serialize};
+
+pub(crate) const ENTRIES: &[&dyn Entry] = &[&START, &RECOVER, &MEASURE];
+
+pub(super) const START: Start<(), ()> = Start { name: "start a recovery", run: |_, ()| () };
+
+/// The result of recovering a disk.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RecoveryResult {
+    /// The accepted batches: their numbers and records.
+    pub(super) accepted_batches: Vec<(u64, Vec<u8>)>,
+    pub(super) result: Result<(), Damage>,
+    pub(super) tail: Tail,
+}
+
+/// Recovers these segments. If there is a number, the records in that batch are rejected.
+pub(super) const RECOVER: Function<(), (Vec<Segment>, Option<u64>), RecoveryResult> = Function {
+    name: "recover",
+    run: |(), (segments, invalid_batch)| {
+        let mut accepted_batches = Vec::new();
+        let mut accept = |_: &Segment, batch: &Batch<'_>| {
+            if invalid_batch == Some(batch.number) {
+                return Err("the batch contains an unknown kind of record".into());
+            }
+            accepted_batches.push((batch.number, batch.records.to_vec()));
+            Ok(())
+        };
+        let mut log = Recovery::new(&mut accept);
+        let result = recover(segments.into_iter(), &mut log);
+        let tail = log.tail;
+        RecoveryResult { accepted_batches, result, tail }
+    },
+};
+
+/// What a recovery has cost.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Cost {
+    /// How many times it read a batch.
+    pub(super) reads: u64,
+    pub(super) allocated_bytes: u64,
+}
+
+pub(super) const MEASURE: Function<(), Vec<Segment>, Cost> = Function {
+    name: "measure a recovery",
+    run: |(), segments| {
+        let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
+        let mut log = Recovery::new(&mut accept);
+        let before = (batches_read(), total_allocated());
+        // Other checks cover the result.
+        let _ = recover(segments.into_iter(), &mut log);
+        Cost { reads: batches_read() - before.0, allocated_bytes: total_allocated() - before.1 }
+    },
+};

@@ -1,0 +1,130 @@
+//! The messages between a proxy and its guest. Each request is one turn of the node's code, and the
+//! response lists what the code did, in order.
+
+use labrpc::Packet;
+use serde::de::{Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+use std::time::Duration;
+use tarpc::ServerError;
+use tracecheck_schema::{Event, Server, Stamp, State};
+
+/// The prefix of a [`Setup`]. Requests to a core never start with this byte.
+pub(super) const SETUP_PREFIX: &[u8] = b"program ";
+
+/// Identifies a task. The proxy chooses odd numbers, and the guest even ones.
+pub(super) type TaskId = u64;
+/// Identifies something that the guest waits for: a sleep, a sync or a call.
+pub(super) type WaitId = u64;
+pub(super) type CallResult = Result<Packet<Vec<u8>>, ServerError>;
+
+/// The first request.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Setup {
+    /// The incarnation's position in the trace.
+    pub(super) position: Stamp,
+    pub(super) is_recorded: bool,
+    /// The keys of the random streams for `Host::draw` and for `select!`. They do not reveal the
+    /// seed, and with it the faults.
+    pub(super) stream_keys: [u64; 2],
+    pub(super) records: Vec<(u64, Vec<u8>)>,
+    pub(super) last_written: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) now: Duration,
+    /// The number of the node's last record. Scenarios also record on a node's behalf.
+    pub(super) last_record: u64,
+    /// What has completed since the last request. Only calls have a result.
+    pub(super) completed: Vec<(WaitId, Option<CallResult>)>,
+    /// Whether the guest may go on with the tasks that it wakes, because nothing else could run
+    /// before them. This halves the number of requests.
+    pub(super) may_continue: bool,
+    pub(super) command: Command,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Command {
+    /// Calls a function in a new task.
+    Call {
+        task: TaskId,
+        function: String,
+        argument: Vec<u8>,
+    },
+    /// Handles a request in a new task.
+    Handle {
+        task: TaskId,
+        service: String,
+        request: Packet<Vec<u8>>,
+    },
+    Poll(TaskId),
+    Cancel(TaskId),
+    DropProgram,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Action {
+    Record {
+        event: CompactEvent,
+        state: Option<State>,
+        cause: Option<Stamp>,
+    },
+    Print(String),
+    Serve(String),
+    Spawn(TaskId),
+    Wake(TaskId),
+    /// A task has ended with this encoded result.
+    Finish(TaskId, Vec<u8>),
+    Sleep {
+        id: WaitId,
+        until: Duration,
+    },
+    Call {
+        id: WaitId,
+        to: Server,
+        service: String,
+        stamp: Option<Stamp>,
+        body: Vec<u8>,
+    },
+    Sync(WaitId),
+    /// The code has seen that a sync is complete. This is a crash point.
+    Synced(WaitId),
+    /// This task must run when the wait is over.
+    Await(WaitId, TaskId),
+    Abandon(WaitId),
+    Write(Vec<u8>),
+    ForgetBefore(u64),
+    /// The code has ended its process. The next frame says how.
+    Interrupted,
+}
+
+/// An event as a tuple. Its JSON would take longer to write and read than the rest of a turn.
+pub(super) struct CompactEvent(pub(super) Event);
+
+impl Serialize for CompactEvent {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.serialize_tuple(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for CompactEvent {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // postcard does not store a tuple's length, so this is only a limit.
+        deserializer.deserialize_tuple(usize::MAX, EventVisitor).map(CompactEvent)
+    }
+}
+
+struct EventVisitor;
+
+impl<'de> Visitor<'de> for EventVisitor {
+    type Value = Event;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an event")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Event, A::Error> {
+        Event::from_tuple(&mut elements).ok_or_else(|| A::Error::custom("invalid event"))
+    }
+}

@@ -1,0 +1,401 @@
+//! The judging side of a program in another process. It has a task for each of the guest's tasks,
+//! and performs the guest's actions on the node's simulated host.
+//!
+//! Invariant: the guest is not trusted. Whatever it sends, it acts only as its own node, and only
+//! while that incarnation is alive.
+
+use super::message::{
+    Action, CallResult, Command, CompactEvent, Request, SETUP_PREFIX, Setup, TaskId, WaitId,
+};
+use super::{Environment, Programs, decode_result};
+use crate::process::{RequestHandler, reject};
+use labrpc::{Handler, LocalBoxFuture, Packet, encode};
+use labrpc_sim::{ExternalNode, IdleTask};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+use tarpc::ServerError;
+use tarpc::client::RpcError;
+use tracecheck_schema::{Event, Node, Trace};
+
+pub(super) const INVALID_RESPONSE: &str = "sent an invalid response";
+
+type Audit = Box<dyn FnMut(&Event) -> bool>;
+
+/// The scenario's handle. Dropping it drops the program.
+pub(super) struct Remote(Rc<Proxy>);
+
+struct Proxy {
+    node: ExternalNode,
+    environment: Environment,
+    transport: RefCell<RequestHandler>,
+    tasks: RefCell<BTreeMap<TaskId, Task>>,
+    last_task: Cell<TaskId>,
+    waits: RefCell<BTreeMap<WaitId, Wait>>,
+    /// The waits that have been woken since the last request.
+    woken: Arc<Mutex<Vec<WaitId>>>,
+    /// The name and result of the last observation, unless the guest has run since.
+    observation: RefCell<Option<(&'static str, Rc<[u8]>)>>,
+    audit: RefCell<Audit>,
+    synced_bytes: Cell<u64>,
+}
+
+enum Task {
+    /// The guest has spawned it.
+    Spawned(IdleTask),
+    /// A future in this process waits for its result.
+    Awaited(Waker),
+    Finished(Vec<u8>),
+}
+
+struct Wait {
+    future: WaitFuture,
+    relay: Arc<Relay>,
+}
+
+enum WaitFuture {
+    Sleep(LocalBoxFuture<'static, ()>),
+    Sync(LocalBoxFuture<'static, io::Result<()>>),
+    Call(LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>),
+}
+
+impl Wait {
+    /// Polls the future. Only calls have a result.
+    fn poll(&mut self) -> Poll<Option<CallResult>> {
+        let waker = Waker::from(self.relay.clone());
+        let cx = &mut Context::from_waker(&waker);
+        let to_server_error = |error| match error {
+            RpcError::Server(error) => error,
+            other => ServerError::new(ErrorKind::Other, other.to_string()),
+        };
+        match &mut self.future {
+            WaitFuture::Sleep(sleep) => sleep.as_mut().poll(cx).map(|()| None),
+            WaitFuture::Sync(sync) => sync.as_mut().poll(cx).map(|_| None),
+            WaitFuture::Call(call) => {
+                call.as_mut().poll(cx).map(|result| Some(result.map_err(to_server_error)))
+            }
+        }
+    }
+}
+
+/// The waker of a wait. It notes the wait, and wakes the task that awaits it.
+struct Relay {
+    id: WaitId,
+    woken: Arc<Mutex<Vec<WaitId>>>,
+    task: Mutex<Option<Waker>>,
+}
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        lock(&self.woken).push(self.id);
+        lock(&self.task).iter().for_each(Waker::wake_by_ref);
+    }
+}
+
+/// Wakers must be `Send`, although only one thread uses them.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Remote {
+    pub(super) fn new(
+        node: ExternalNode,
+        environment: Environment,
+        mut transport: RequestHandler,
+    ) -> Remote {
+        let host = &environment.host;
+        let setup = Setup {
+            position: host.recorder().position(),
+            is_recorded: host.recorder().is_enabled(),
+            stream_keys: node.stream_keys(),
+            records: host.disk().read().expect("a simulated disk can be read"),
+            last_written: node.last_written(),
+        };
+        transport(&[SETUP_PREFIX, &encode(&setup)].concat());
+        Remote(Rc::new(Proxy {
+            node,
+            environment,
+            transport: RefCell::new(transport),
+            tasks: RefCell::default(),
+            last_task: Cell::new(1),
+            waits: RefCell::default(),
+            woken: Arc::default(),
+            observation: RefCell::default(),
+            audit: RefCell::new(Box::new(|_| true)),
+            synced_bytes: Cell::new(0),
+        }))
+    }
+
+    pub(super) fn call(&self, function: &str, argument: Vec<u8>) -> Vec<u8> {
+        let mut call = self.call_async(function, argument);
+        match Pin::new(&mut call).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => reject(INVALID_RESPONSE),
+        }
+    }
+
+    pub(super) fn call_async(&self, function: &str, argument: Vec<u8>) -> RemoteTask {
+        let function = function.to_owned();
+        RemoteTask::new(&self.0, false, |task| Command::Call { task, function, argument })
+    }
+
+    pub(super) fn observe(&self, function: &'static str) -> Rc<[u8]> {
+        let known = self.0.observation.take().filter(|(name, _)| *name == function);
+        let result = known.map_or_else(|| self.call(function, Vec::new()).into(), |known| known.1);
+        self.0.observation.replace(Some((function, result.clone())));
+        result
+    }
+
+    pub(super) fn audit(&self, audit: Audit) {
+        *self.0.audit.borrow_mut() = audit;
+    }
+
+    pub(super) fn synced_bytes(&self) -> u64 {
+        self.0.synced_bytes.get()
+    }
+}
+
+impl Drop for Remote {
+    fn drop(&mut self) {
+        self.0.run_destructor(Command::DropProgram);
+    }
+}
+
+/// A task of the guest whose result this process waits for. Dropping it cancels the task.
+pub(super) struct RemoteTask {
+    proxy: Rc<Proxy>,
+    id: TaskId,
+    /// The command that creates the task, until it is sent.
+    start: Option<Command>,
+    /// Whether the future's own task does nothing else while the future is pending.
+    is_whole_task: bool,
+}
+
+impl RemoteTask {
+    fn new(proxy: &Rc<Proxy>, is_whole_task: bool, start: impl FnOnce(TaskId) -> Command) -> Self {
+        let id = proxy.last_task.get() + 2;
+        proxy.last_task.set(id);
+        RemoteTask { proxy: proxy.clone(), id, start: Some(start(id)), is_whole_task }
+    }
+
+    fn take_result(&self) -> Option<Vec<u8>> {
+        let mut tasks = self.proxy.tasks.borrow_mut();
+        let Some(Task::Finished(result)) = tasks.get_mut(&self.id) else { return None };
+        let result = std::mem::take(result);
+        tasks.remove(&self.id);
+        Some(result)
+    }
+}
+
+impl Future for RemoteTask {
+    type Output = Vec<u8>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Vec<u8>> {
+        if let Some(result) = self.take_result() {
+            return Poll::Ready(result);
+        }
+        let command = self.start.take().unwrap_or(Command::Poll(self.id));
+        self.proxy.tasks.borrow_mut().insert(self.id, Task::Awaited(cx.waker().clone()));
+        self.proxy.run_turn(command, self.is_whole_task);
+        self.take_result().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Drop for RemoteTask {
+    fn drop(&mut self) {
+        let task = self.proxy.tasks.borrow_mut().remove(&self.id);
+        if let Some(Task::Awaited(_)) = task {
+            self.proxy.run_destructor(Command::Cancel(self.id));
+        }
+    }
+}
+
+struct RemoteHandler {
+    proxy: Rc<Proxy>,
+    service: &'static str,
+}
+
+impl Handler for RemoteHandler {
+    fn handle(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, CallResult> {
+        let service = self.service.to_owned();
+        let task =
+            RemoteTask::new(&self.proxy, true, |task| Command::Handle { task, service, request });
+        let from = self.proxy.id();
+        Box::pin(async move {
+            decode_result::<CallResult>(&task.await).map(|response| Packet { from, ..response })
+        })
+    }
+}
+
+impl Proxy {
+    fn id(&self) -> Node {
+        self.environment.host.recorder().node()
+    }
+
+    /// Runs a destructor in the guest, unless it can have no effect.
+    fn run_destructor(self: &Rc<Self>, command: Command) {
+        if self.node.can_run() && !std::thread::panicking() {
+            self.node.run(|| self.run_turn(command, false));
+        }
+    }
+
+    fn run_turn(self: &Rc<Self>, command: Command, is_whole_task: bool) {
+        self.observation.take();
+        let host = &self.environment.host;
+        let request = encode(&Request {
+            now: host.now(),
+            last_record: host.recorder().position().seq,
+            completed: self.take_completed(),
+            may_continue: is_whole_task && self.node.runs_alone(),
+            command,
+        });
+        let response = self.transport.borrow_mut()(&request);
+        for action in decode_result::<Vec<Action>>(&response) {
+            if self.node.is_alive() || matches!(action, Action::Finish(..) | Action::Interrupted) {
+                self.perform(action);
+            }
+        }
+    }
+
+    fn take_completed(&self) -> Vec<(WaitId, Option<CallResult>)> {
+        let woken = std::mem::take(&mut *lock(&self.woken));
+        let complete = |id| {
+            let mut wait = self.waits.borrow_mut().remove(&id)?;
+            // Polling a sync completes it, which is up to the guest.
+            let is_sync = matches!(wait.future, WaitFuture::Sync(_));
+            if !is_sync && let Poll::Ready(result) = wait.poll() {
+                return Some((id, result));
+            }
+            self.waits.borrow_mut().insert(id, wait);
+            is_sync.then_some((id, None))
+        };
+        woken.into_iter().filter_map(complete).collect()
+    }
+
+    fn perform(self: &Rc<Self>, action: Action) {
+        let Environment { host, dial, serve } = &self.environment;
+        let known =
+            |name: &str| Programs::service(name).unwrap_or_else(|| reject(INVALID_RESPONSE));
+        match action {
+            Action::Record { event: CompactEvent(event), state, cause } => {
+                if !may_record(self.id(), &event) || !self.audit.borrow_mut()(&event) {
+                    reject("recorded an event that did not happen");
+                }
+                host.recorder().record(event, state, cause);
+            }
+            Action::Print(text) => labrpc::print(format_args!("{text}"), true),
+            Action::Serve(service) => {
+                let service = known(&service);
+                serve(service, Rc::new(RemoteHandler { proxy: self.clone(), service }));
+            }
+            Action::Spawn(id) => self.add_task(id),
+            Action::Wake(id) => self.waker(id).into_iter().for_each(Waker::wake),
+            Action::Finish(id, result) => self.finish_task(id, result),
+            Action::Sleep { id, until } => {
+                self.wait(id, WaitFuture::Sleep(host.sleep_until(until)))
+            }
+            Action::Call { id, to, service, stamp, body } => {
+                let call = dial(to, known(&service)).call(Packet { from: self.id(), stamp, body });
+                self.wait(id, WaitFuture::Call(call));
+            }
+            Action::Sync(id) => self.wait(id, WaitFuture::Sync(host.disk().sync())),
+            Action::Synced(id) => {
+                let wait = self.waits.borrow_mut().remove(&id);
+                if wait.is_none_or(|mut wait| wait.poll().is_pending()) {
+                    reject(INVALID_RESPONSE);
+                }
+                self.synced_bytes.set(host.disk().size());
+            }
+            Action::Await(id, task) => self.set_waker(id, task),
+            Action::Abandon(id) => drop(self.waits.borrow_mut().remove(&id)),
+            Action::Write(record) => drop(host.disk().write(&record)),
+            Action::ForgetBefore(number) => host.disk().forget_before(number),
+            Action::Interrupted => {
+                // This ends the run, if the guest has told the truth.
+                self.transport.borrow_mut()(&[]);
+                reject(INVALID_RESPONSE);
+            }
+        }
+    }
+
+    fn add_task(self: &Rc<Self>, id: TaskId) {
+        let proxy = self.clone();
+        let task = self.node.add_task(Box::pin(poll_fn(move |_| {
+            proxy.run_turn(Command::Poll(id), true);
+            Poll::Pending
+        })));
+        if id % 2 == 1 || self.tasks.borrow_mut().insert(id, Task::Spawned(task)).is_some() {
+            reject(INVALID_RESPONSE);
+        }
+    }
+
+    fn finish_task(&self, id: TaskId, result: Vec<u8>) {
+        let task = self.tasks.borrow_mut().remove(&id);
+        match task {
+            Some(Task::Spawned(task)) => self.node.remove_task(task),
+            Some(Task::Awaited(_)) => {
+                self.tasks.borrow_mut().insert(id, Task::Finished(result));
+            }
+            // A crash has dropped the task.
+            _ if !self.node.is_alive() => {}
+            _ => reject(INVALID_RESPONSE),
+        }
+    }
+
+    fn waker(&self, id: TaskId) -> Option<Waker> {
+        match self.tasks.borrow().get(&id)? {
+            Task::Spawned(task) => Some(task.waker().clone()),
+            Task::Awaited(waker) => Some(waker.clone()),
+            Task::Finished(_) => None,
+        }
+    }
+
+    fn wait(&self, id: WaitId, future: WaitFuture) {
+        let relay = Arc::new(Relay { id, woken: self.woken.clone(), task: Mutex::default() });
+        let mut wait = Wait { future, relay };
+        // Sleeps, syncs and calls all take time.
+        if wait.poll().is_ready() {
+            reject(INVALID_RESPONSE);
+        }
+        self.waits.borrow_mut().insert(id, wait);
+    }
+
+    fn set_waker(&self, id: WaitId, task: TaskId) {
+        let waker = self.waker(task);
+        if lock(&self.woken).contains(&id) {
+            waker.iter().for_each(Waker::wake_by_ref);
+        }
+        if let Some(wait) = self.waits.borrow().get(&id) {
+            *lock(&wait.relay.task) = waker;
+        }
+    }
+}
+
+/// Returns whether an event is a node's to record, and not the scenario's or the network's.
+fn may_record(node: Node, event: &Event) -> bool {
+    match event {
+        Event::Invoke { op, .. } | Event::Return { op, .. } => node == Node::Client(op.client_id),
+        Event::SystemReady {}
+        | Event::Told { .. }
+        | Event::Lost { .. }
+        | Event::RpcLost { .. }
+        | Event::Cut { .. }
+        | Event::Heal { .. }
+        | Event::Pause { .. }
+        | Event::Resume { .. }
+        | Event::Crash { .. }
+        | Event::FaultsEnd {}
+        | Event::RunFailed { .. }
+        | Event::RunEnd { .. }
+        | Event::GroupFormed { .. }
+        | Event::ControllerCrash {}
+        | Event::ControllerCut { .. }
+        | Event::ShardsSettled {} => false,
+        _ => event.action().trace() != Trace::Utrace,
+    }
+}
