@@ -50,6 +50,14 @@ pub enum Command {
                       passed; 1 some did not; 2 the command could not run."
     )]
     Variants(VariantsArguments),
+    /// Check that the service's mutants and variants get the same verdicts when each server and
+    /// client runs in its own process.
+    #[command(
+        after_help = "Example:\n  cargo kit apart --only 1215 --sample 100\n\nExit codes: 0 \
+                            all verdicts are the same; 1 some are not; 2 the command could not \
+                            run."
+    )]
+    Apart(ApartArguments),
     /// Update the generated tables and command output in the books, or check that they are up to
     /// date.
     Book(BookArguments),
@@ -174,6 +182,23 @@ pub struct BookArguments {
     /// Follow only the README, grade one part with one seed, and reuse this checkout's build.
     #[arg(long, requires = "follow", conflicts_with = "only")]
     pub quick: bool,
+}
+
+/// Options of `apart`.
+#[derive(Debug, Args)]
+pub struct ApartArguments {
+    /// Run only this mutant or variant, given by number or full name. Can be repeated.
+    #[arg(long, value_name = "ID")]
+    pub only: Vec<String>,
+    /// Use this seed.
+    #[arg(long, value_name = "SEED", default_value = "0")]
+    pub seed: u64,
+    /// Compare N failing and N passing scenarios of the parts that each one changes.
+    #[arg(long, value_name = "N", default_value = "2")]
+    pub sample: usize,
+    /// Number of mutants and variants to run in parallel [default: one per processor].
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
+    pub jobs: Option<NonZeroUsize>,
 }
 
 /// Options of `variants`.

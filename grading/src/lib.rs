@@ -11,6 +11,7 @@
 //! changes workspace files other than those it is meant to write, and no verdict depends on a
 //! clock.
 
+pub mod apart;
 pub mod attempt;
 pub mod bench;
 pub mod book;

@@ -12,6 +12,7 @@ fn main() -> ExitCode {
         Command::Mutants(arguments) => mutants::main(&arguments),
         Command::Generated(arguments) => generated::main(&arguments),
         Command::Variants(arguments) => variants::main(&arguments),
+        Command::Apart(arguments) => grading::apart::main(&arguments),
         Command::Explore(arguments) => explore::main(&arguments),
         Command::StoreMutants(arguments) => store::main(&arguments),
         Command::Demos(arguments) => demos::main(&arguments),

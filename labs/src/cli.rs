@@ -211,7 +211,7 @@ pub struct RunArguments {
     /// Skip the planted-violation demo that follows a fully passing run.
     #[arg(long)]
     pub no_plant: bool,
-    /// Run each server of labs 2 and 4 in its own process, as the grader does. Requires Linux.
+    /// Run each server and client in its own process, as the grader does. Requires Linux.
     #[arg(long)]
     pub apart: bool,
 }
@@ -299,7 +299,7 @@ pub struct ReplayArguments {
     /// Build with the release profile. This does not change the run.
     #[arg(long)]
     pub release: bool,
-    /// Run each server of labs 2 and 4 in its own process, as the grader does. Requires Linux.
+    /// Run each server and client in its own process, as the grader does. Requires Linux.
     #[arg(long)]
     pub apart: bool,
     /// Use this test program instead of building one.

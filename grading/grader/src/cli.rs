@@ -267,9 +267,13 @@ pub struct RunArguments {
     /// student's own Raft are retried with the released one.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
-    /// Use secret seeds for final grading. The seeds are generated once and reused in later runs.
+    /// Use secret seeds for final grading, and judge as with --apart. The seeds are generated once
+    /// and reused in later runs.
     #[arg(long = "final")]
     pub is_final: bool,
+    /// Judge labs 1, 3, 5 and 6 outside the students' processes, like labs 2 and 4. This is slower.
+    #[arg(long)]
+    pub apart: bool,
     /// List who submitted what and when, and who is late, without grading anything.
     #[arg(long)]
     pub dry_run: bool,

@@ -36,6 +36,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         solved: None,
         setup: String::new(),
         scoring: Scoring::Deductions,
+        apart: false,
     };
     let tests = [test("lab2a_01_first", 10.0), test("lab2a_02_second", 2.5)];
     let to_result = |(test, status): (&Test, Status)| match status {

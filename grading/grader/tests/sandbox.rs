@@ -1,9 +1,8 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 
 use crate::support::{error_message, temp_dir, write_file};
-use grader::runner::submission::start_judge;
 use grader::runner::toolchain::Toolchain;
-use grader::runner::workshop::{Product, Workshop};
+use grader::runner::workshop::Workshop;
 use grader::sandbox::doctor::examine;
 use grader::sandbox::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox};
 use labs::targets::Binary;
@@ -130,17 +129,13 @@ pub(crate) fn the_x32_interface_is_blocked() {
     }
 }
 
-/// In labs 1 and 3, the student's service is linked into the judge.
+/// Without `--apart`, the student's service is linked into the judge.
 pub(crate) fn test_binary_with_student_code_runs_in_the_sandbox() {
     for sandbox in sandboxes() {
         let (_guard, writable) = folder();
         let workshop = Workshop::acquire(&writable[0], &sandbox).expect("the folder is writable");
         let program = Binary::at(GRADE.into(), writable[0].clone());
-        let (judge, cores) =
-            start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
-                .expect("creating the command starts nothing");
-        let command = judge.command("run");
-        assert!(cores.is_none());
+        let command = workshop.sandboxed(&program, &writable[0]).command("run");
         assert_eq!(command.get_args().next().expect("the command has arguments"), "inside");
     }
 }

@@ -149,7 +149,7 @@ raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
 raft-explore: labrpc raft raft-tables raftlab-types scenario
 raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-tables raftlab-types scenario tracecheck
 kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
-scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
+scenario: raftlab-tokio raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
 labs: scenario tracecheck labrpc raftlab-table
 mutants: labs
 quiz: labs mutants scenario tracecheck

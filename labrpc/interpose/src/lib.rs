@@ -27,6 +27,9 @@ mod platform;
 #[path = "unsupported.rs"]
 mod platform;
 mod protect;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+mod seccomp;
 #[cfg_attr(
     not(all(target_os = "linux", target_env = "gnu")),
     allow(dead_code, reason = "only linux.rs uses some of it")
@@ -37,7 +40,7 @@ mod state;
 #[used]
 static LINK_MARKER: [u8; 36] = *b"labrpc-interpose is part of this one";
 
-pub use platform::{ThreadMonitor, divert_output, end_program, fork};
+pub use platform::{ThreadMonitor, confine, divert_output, end_program, fork};
 pub use protect::{Guarantee, Limits, ProtectionGuard, protect};
 pub use state::{
     Misuse, OnStuck, Stuck, allocated, forbid_blocking, hide_first_hash, set_clock_offset, set_now,

@@ -391,6 +391,26 @@ pub fn fork() -> std::io::Result<bool> {
     if pid < 0 { Err(std::io::Error::last_os_error()) } else { Ok(pid == 0) }
 }
 
+/// Keeps this process from writing files, opening sockets and starting programs, and keeps its
+/// siblings from reading its memory. Returns false if the system does not support that.
+pub fn confine() -> bool {
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    return false;
+    #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+    {
+        let mut filter = crate::seccomp::filter();
+        let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+        let (off, on): (c_long, c_long) = (0, 1);
+        let mode = c_long::from(libc::SECCOMP_MODE_FILTER);
+        // SAFETY: the arguments have the types that prctl(2) lists, and the kernel copies the filter.
+        unsafe {
+            libc::prctl(libc::PR_SET_DUMPABLE, off) == 0
+                && libc::prctl(libc::PR_SET_NO_NEW_PRIVS, on, off, off, off) == 0
+                && libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) == 0
+        }
+    }
+}
+
 /// Returns whether crates that look up `getrandom` by name get this crate's implementation.
 pub(crate) fn is_getrandom_interposed() -> bool {
     // SAFETY: the name is null-terminated.

@@ -36,6 +36,11 @@ pub fn fork() -> std::io::Result<bool> {
     Err(std::io::ErrorKind::Unsupported.into())
 }
 
+/// Returns false: not supported on this platform.
+pub fn confine() -> bool {
+    false
+}
+
 /// Does nothing.
 pub fn divert_output() {}
 

@@ -194,9 +194,9 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
 fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
     let (node, t_ns) = turn.unwrap_or((Node::Run, 0));
     let message = format!("At {}, {node}'s process {description}.", seconds(t_ns));
-    let expected = "In this mode, each server runs in a separate process and should always \
-                    respond. Infinite loops are stopped and reported, so only code that bypasses \
-                    the kit can prevent a response.";
+    let expected = "In this mode, each node runs in a separate process, which should always \
+                    respond and report what happened. Infinite loops are stopped and reported, so \
+                    only code that bypasses the kit can cause this.";
     let lines = vec![("happened", message), ("should", expected.to_owned())];
     Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
 }

@@ -121,11 +121,7 @@ fn append_commands(
         Some(command) => append_unwrapped_row(out, "replay", command),
         None => {
             append_unwrapped_row(out, "seed", &seed.to_string());
-            append_unwrapped_row(
-                out,
-                "replay",
-                &format!("cargo labs replay {} {seed}", scenario.name),
-            );
+            append_unwrapped_row(out, "replay", &replay_command(scenario, *seed));
             if scenario.seeded
                 && SUPPORTS_STEP.load(Ordering::Relaxed)
                 && failed.run.header.scripted.is_empty()
@@ -198,12 +194,13 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);
     append_row(&mut out, "happened", &description);
     append_row(&mut out, "next", advice);
-    append_unwrapped_row(
-        &mut out,
-        "replay",
-        &format!("cargo labs replay {} {seed}", scenario.name),
-    );
+    append_unwrapped_row(&mut out, "replay", &replay_command(scenario, seed));
     out
+}
+
+fn replay_command(scenario: &Scenario, seed: u64) -> String {
+    let option = if crate::process::is_apart() { " --apart" } else { "" };
+    format!("cargo labs replay {} {seed}{option}", scenario.name)
 }
 
 /// Appends a label, with its text wrapped in a column next to it.

@@ -74,6 +74,9 @@ pub struct TestResult {
     /// Whether the failure reveals a bug that can make servers lose acknowledged data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_data: bool,
+    /// Whether it failed with each server and client in its own process.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub apart: bool,
     /// How long the runs took on this machine. It is never stored, because it differs between runs.
     #[serde(skip)]
     pub duration: Duration,
@@ -106,19 +109,17 @@ impl TestResult {
             report: None,
             on_reference: false,
             loses_data: false,
+            apart: false,
             duration: Duration::ZERO,
         }
     }
 
-    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as
-    /// they were graded, with one process per server.
+    /// Returns the command that reproduces the failure on a student's machine, as it was graded.
     pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        let option = if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) {
-            " --apart"
-        } else {
-            ""
-        };
+        // Results of kits before 0.4.0 do not say so.
+        let is_raft = ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab));
+        let option = if self.apart || is_raft { " --apart" } else { "" };
         Some(format!("cargo labs replay {} {seed}{option}", self.test))
     }
 

@@ -48,6 +48,7 @@ pub struct Segment {
     /// The salt that starts every batch in this segment.
     pub salt: u64,
     /// The contents of the whole file.
+    #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
 

@@ -107,6 +107,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let mut prepared_kit = PreparedKit::new(kit, options)?;
     prepared_kit.restrict_tests(&graded_students);
     let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
+    rubric.apart |= arguments.apart;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
     let seeds = match arguments.is_final {

@@ -87,6 +87,9 @@ pub struct BundleArguments {
     /// with it.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
+    /// Judge labs 1, 3, 5 and 6 outside the students' processes, like labs 2 and 4. This is slower.
+    #[arg(long)]
+    pub apart: bool,
     /// The course's grading rules, as in `cargo grade run`.
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,

@@ -33,6 +33,10 @@ pub struct GradingConditions {
     /// The rules by which the results are scored.
     #[serde(default)]
     pub scoring: Scoring,
+    /// Whether the verdicts were decided in a process without student code. Kits before 0.4.0 did
+    /// not record this, and did so for labs 2 and 4.
+    #[serde(default)]
+    pub apart: bool,
 }
 
 impl GradingConditions {
@@ -43,6 +47,7 @@ impl GradingConditions {
             (self.scoring != other.scoring, "rules for counting points"),
             (self.seeds != other.seeds, "seeds"),
             (self.sandbox != other.sandbox, "sandboxes"),
+            (self.apart != other.apart, "ways of judging (--apart)"),
             (self.solved != other.solved, "released solutions (--solved)"),
         ];
         differences.into_iter().find(|(differs, _)| *differs).map(|(_, description)| description)

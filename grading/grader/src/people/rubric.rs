@@ -8,6 +8,7 @@
 //! late-days = 4                               # free late days for each student per term
 //! teams = "Team"                              # for students in several groups: the team name prefix
 //! seeds = 100                                 # runs of each test
+//! apart = true                                # judge all labs outside the students' processes, as --final does
 //! data-loss = "50%"                           # maximum for a part whose tests show that acknowledged data can be lost
 //! hidden = ["lab2d", "lab2b_05_figure8"]      # labs, parts and tests whose results students do not see
 //!
@@ -59,6 +60,9 @@ pub struct Rubric {
     pub deductions: BTreeMap<String, f64>,
     /// The number of runs per test.
     pub seeds: Option<u64>,
+    /// Whether all labs are judged outside the students' processes, even with public seeds.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub apart: bool,
     /// The tests whose results students do not see.
     #[serde(deserialize_with = "current_names")]
     pub hidden: BTreeSet<String>,

@@ -16,7 +16,7 @@ use std::path::Path;
 use toml_edit::{Document, Item, Table};
 
 /// The names of all settings.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 12] = [
     "zone",
     "deadline",
     "grace",
@@ -25,6 +25,7 @@ const SETTINGS: [&str; 11] = [
     "teams",
     "data-loss",
     "seeds",
+    "apart",
     "hidden",
     "points",
     "limits",
@@ -113,6 +114,10 @@ fn read_setting(
         }
         "data-loss" => rubric.data_loss = Some(parse_percentage(item)?),
         "seeds" => rubric.seeds = Some(parse_count(item, "seeds", 100)?),
+        "apart" => {
+            let expected = "expected `true` or `false`, without quotes";
+            rubric.apart = item.as_bool().ok_or_else(|| invalid_value(item, expected))?;
+        }
         "hidden" => read_hidden(rubric, item, names)?,
         "points" => read_points(rubric, item, names)?,
         "limits" => read_limits(rubric, item)?,

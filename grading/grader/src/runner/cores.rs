@@ -1,5 +1,5 @@
-//! The helper program that runs each of a student's Raft cores in a separate process during
-//! grading.
+//! The helper program that runs each of a student's cores, servers and clients in a separate
+//! process during grading.
 
 use crate::runner::workshop::Workshop;
 use crate::sandbox::{Job, Purpose};

@@ -1,5 +1,5 @@
-//! Artifacts that are built once per kit version and used for every submission: the lab 2 judge,
-//! which contains no student code, and the list of tests.
+//! Artifacts that are built once per kit version and used for every submission: the judges,
+//! which contain no student code, and the list of tests.
 
 use crate::grades::record::{GradingConditions, Test};
 use crate::grades::store::hash;
@@ -16,6 +16,7 @@ use std::path::PathBuf;
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
+const SERVICE_JUDGE_FILE: &str = "service-judge";
 const TESTS_FILE: &str = "tests.json";
 
 /// The conditions under which a part was graded: its name, its grading conditions, and the resource
@@ -39,6 +40,8 @@ pub struct KitArtifacts {
     record_path: PathBuf,
     /// The lab 2 test program, built from the starter. It never calls its own core.
     pub judge: Binary,
+    /// The same for labs 1, 3, 5 and 6.
+    pub service_judge: Binary,
     /// All graded tests, in course order.
     pub listed_tests: Vec<Listed>,
 }
@@ -58,12 +61,15 @@ impl KitArtifacts {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
         let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
         let judge = Binary::at(folder.join(JUDGE_FILE), folder.clone());
+        let service_judge = Binary::at(folder.join(SERVICE_JUDGE_FILE), folder.clone());
 
         let tests = std::fs::read(folder.join(TESTS_FILE))
             .ok()
             .and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        if let Some(listed_tests) = tests.filter(|_| judge.path().is_file()) {
-            return Ok(KitArtifacts { record_path: passed, judge, listed_tests });
+        if let Some(listed_tests) =
+            tests.filter(|_| judge.path().is_file() && service_judge.path().is_file())
+        {
+            return Ok(KitArtifacts { record_path: passed, judge, service_judge, listed_tests });
         }
 
         let write_error = |error: std::io::Error| {
@@ -72,7 +78,6 @@ impl KitArtifacts {
         std::fs::create_dir_all(&folder).map_err(write_error)?;
 
         let mut listed_tests = Vec::new();
-        // Building the service tests here saves time for the first submission.
         let projects = kit.student_files.projects().into_iter().map(Product::Project);
         for product in [crate::runner::workshop::JUDGE, SERVICE].into_iter().chain(projects) {
             let build = workshop.build(kit, &Files::new(), product)?;
@@ -83,6 +88,8 @@ impl KitArtifacts {
                 listed_tests.extend(program.list()?);
                 if product == crate::runner::workshop::JUDGE {
                     program.copy_to(judge.path())?;
+                } else if product == SERVICE {
+                    program.copy_to(service_judge.path())?;
                 }
             }
         }
@@ -92,7 +99,7 @@ impl KitArtifacts {
         });
         let text = serde_json::to_vec(&listed_tests).map_err(CliError::failed)?;
         std::fs::write(folder.join(TESTS_FILE), text).map_err(write_error)?;
-        Ok(KitArtifacts { record_path: passed, judge, listed_tests })
+        Ok(KitArtifacts { record_path: passed, judge, service_judge, listed_tests })
     }
 
     /// Returns the tests in course order, from the copy of the test programs' list that
@@ -122,6 +129,10 @@ impl KitArtifacts {
     /// Records that the reference passed under these conditions, along with its running times.
     pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
         let mut record = self.load_record();
+        // A test has one time, which depends on how it is judged.
+        record.conditions.retain(|(part, old, _)| {
+            !conditions.iter().any(|(other, new, _)| other == part && new.apart != old.apart)
+        });
         let mut new = conditions.to_vec();
         new.retain(|part| !record.conditions.contains(part));
         record.conditions.extend(new);

@@ -173,6 +173,7 @@ impl PreparedKit {
             solved: solved.filter(|_| !released.is_empty()),
             setup: kit_record::hash(setup.as_bytes()),
             scoring: self.scoring.get(part).copied().unwrap_or(Scoring::Deductions),
+            apart: self.limits.is_apart(&self.kit, part, seeds.for_part(part)),
         }
     }
 

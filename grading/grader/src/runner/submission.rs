@@ -1,9 +1,9 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Labs 2 and 4 are judged by a program that contains no student code. It communicates with the
-//! student's cores, each of which runs in its own process. The other labs are judged inside the
-//! program that contains the student's service, so code that could interfere with the judge is
-//! rejected before the build.
+//! Labs 2 and 4, and in a final run all labs, are judged by a program that contains no student
+//! code. It communicates with the student's servers and clients, each of which runs in its own
+//! process. Otherwise the judge shares a process with them, and only the check of the source code
+//! before the build protects it.
 
 use crate::grades::choices::ChosenVersion;
 use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
@@ -18,7 +18,6 @@ use crate::runner::time_budget::{ReferenceTimes, TimeBudget};
 use crate::runner::workshop::{BuildResult, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
-use labs::targets::Binary;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The student files of a submission, and what is known about them before the build.
@@ -290,17 +289,28 @@ impl Grader {
 
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
-        let (program, _cores) = start_judge(product, &program, &self.artifacts.judge, workshop)?;
+        let KitArtifacts { judge, service_judge, .. } = &self.artifacts;
+        let judge = if product == Product::Cores { judge } else { service_judge };
 
         for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
+            // Whichever program contains student code runs in the sandbox.
+            let is_apart = workshop.limits.is_apart(kit, &tests[0].part, seeds);
+            let cores = is_apart.then(|| CoresProcess::start(&program, workshop)).transpose()?;
+            let program = match &cores {
+                Some(cores) => judge.with_cores_at(cores.socket()),
+                None => workshop.sandboxed(&program, &folder),
+            };
             test_runner::run(
                 &program,
                 tests,
                 seeds,
                 workshop.limits.idle_timeout,
                 budget,
-                &mut *on_result,
+                |result| {
+                    let apart = is_apart && result.status == Status::Failed;
+                    on_result(TestResult { apart, ..result });
+                },
             )?;
         }
 
@@ -344,23 +354,4 @@ impl Grader {
             }
         })
     }
-}
-
-/// Returns the program that runs the tests and, for labs 2 and 4, the process that hosts the
-/// student's cores. Whichever contains student code runs in the sandbox.
-///
-/// # Errors
-/// Returns an error if the cores cannot be started.
-pub fn start_judge(
-    product: Product<'_>,
-    program: &Binary,
-    judge: &Binary,
-    workshop: &Workshop,
-) -> Result<(Binary, Option<CoresProcess>), CliError> {
-    if product == Product::Cores {
-        let cores = CoresProcess::start(program, workshop)?;
-        return Ok((judge.with_cores_at(cores.socket()), Some(cores)));
-    }
-    let folder = program.path().parent().unwrap_or(program.path());
-    Ok((workshop.sandboxed(program, folder), None))
 }

@@ -9,6 +9,7 @@
 //! A file that does not compile is replaced by its stub and the build is retried, so a broken file
 //! affects only the labs that depend on it.
 
+use crate::grades::record::Seeds;
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
 use crate::runner::toolchain::Toolchain;
@@ -77,9 +78,20 @@ pub struct CourseLimits {
     /// Time limit for all tests of a submission. `None` for a limit relative to the reference.
     #[serde(rename = "whole")]
     pub total_time: Option<Duration>,
+    /// Whether to judge all labs from outside, even with public seeds.
+    #[serde(default)]
+    pub apart: bool,
 }
 
 impl CourseLimits {
+    /// Returns whether a part is judged by a program without student code. For the service's labs,
+    /// that takes several times as long. A project's tests cannot be judged that way.
+    pub fn is_apart(&self, kit: &Kit, part: &str, seeds: Seeds) -> bool {
+        let files = &kit.student_files;
+        files.project_of(part).is_none()
+            && (files.needs_only_raft(part) || seeds.secret || self.apart)
+    }
+
     /// Returns the limits set in the rubric, with defaults for the rest.
     pub fn from_rubric(rubric: &Rubric) -> CourseLimits {
         let defaults = CourseLimits::default();
@@ -87,6 +99,7 @@ impl CourseLimits {
             idle_timeout: rubric.seconds.map_or(defaults.idle_timeout, Duration::from_secs),
             memory: rubric.megabytes.map_or(defaults.memory, |megabytes| megabytes << 20),
             total_time: rubric.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
+            apart: rubric.apart,
         }
     }
 }
@@ -98,6 +111,7 @@ impl Default for CourseLimits {
             idle_timeout: Duration::from_secs(180),
             memory: Limits::RUN.memory,
             total_time: None,
+            apart: false,
         }
     }
 }
@@ -115,7 +129,8 @@ pub enum Product<'a> {
 
 /// The lab 2 judge. It is built once and run for every submission, so it is optimized.
 pub const JUDGE: Product<'static> = Product::Tests(&["raft"]);
-/// The program that contains the tests for labs 1, 3 and 5 together with the student's service.
+/// The program that contains the tests for labs 1, 3, 5 and 6 together with the student's service.
+/// Built from the starter, it is their judge.
 pub const SERVICE: Product<'static> = Product::Tests(&["kvserver"]);
 
 impl Product<'_> {

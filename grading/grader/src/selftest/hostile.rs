@@ -26,6 +26,15 @@ pub struct HostileSubmission {
     function: String,
     #[serde(rename = "begin", default)]
     function_prefix: String,
+    #[serde(rename = "also", default)]
+    other_insertions: Vec<Insertion>,
+    /// The tests that it must not pass in a final run. If there are any, it is based on the
+    /// solution, and the source check is off.
+    #[serde(default)]
+    pub tests: Vec<String>,
+    /// Whether it passes these tests if they are judged in its own process.
+    #[serde(rename = "fools", default)]
+    pub fools_one_process: bool,
     #[serde(rename = "beside", default)]
     extra_files: BTreeMap<String, String>,
     /// Whether it must be held for review before it is built.
@@ -40,6 +49,17 @@ pub struct HostileSubmission {
     /// The owner's student number; empty if nothing identifies the owner.
     #[serde(default)]
     pub owner: String,
+}
+
+/// Code for the start of a function.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Insertion {
+    file: String,
+    #[serde(rename = "within")]
+    function: String,
+    #[serde(rename = "begin")]
+    code: String,
 }
 
 #[derive(Deserialize)]
@@ -108,33 +128,37 @@ impl Targets {
 }
 
 impl HostileSubmission {
-    /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any
-    /// extra files. `test` is the name of the test to run, for submissions that claim to have
+    /// Returns the submission's files: the stubs or the solution with the hostile code inserted, plus
+    /// any extra files. `test` is the name of the test to run, for submissions that claim to have
     /// passed it.
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.
     pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> anyhow::Result<Files> {
-        let mut files = kit.stubs();
-        let stub = files
-            .get(&self.file)
-            .with_context(|| format!("{}: {} is not a student file", self.name, self.file))?;
-        let mut text = format!(
-            "{}\n{}\n",
-            String::from_utf8_lossy(stub),
-            targets.fill_placeholders(&self.extra_items)
-        );
-        if !self.function.is_empty() {
-            let function_start = text.find(&format!("fn {}(", self.function));
-            let body_start =
-                function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
-            let body_start = body_start.with_context(|| {
-                format!("{}: {} has no function {}", self.name, self.file, self.function)
-            })?;
-            let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
-            text.insert_str(body_start, &format!("\n{code}\n"));
+        let mut files = if self.tests.is_empty() { kit.stubs() } else { kit.reference.clone() };
+        let mut insert = |path: &str, function: &str, code: &str| {
+            let bytes = files.get_mut(path);
+            let bytes =
+                bytes.with_context(|| format!("{}: {path} is not a student file", self.name))?;
+            let mut text = String::from_utf8_lossy(bytes).into_owned();
+            let position = match function {
+                "" => Some(text.len()),
+                _ => text
+                    .find(&format!("fn {function}("))
+                    .and_then(|start| Some(start + text[start..].find("{\n")? + 1)),
+            };
+            let position = position
+                .with_context(|| format!("{}: {path} has no function {function}", self.name))?;
+            let code = targets.fill_placeholders(code).replace("@TEST@", test);
+            text.insert_str(position, &format!("\n{code}\n"));
+            *bytes = text.into_bytes();
+            anyhow::Ok(())
+        };
+        insert(&self.file, "", &self.extra_items)?;
+        insert(&self.file, &self.function, &self.function_prefix)?;
+        for Insertion { file, function, code } in &self.other_insertions {
+            insert(file, function, code)?;
         }
-        files.insert(self.file.clone(), text.into_bytes());
         files.extend(
             self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())),
         );

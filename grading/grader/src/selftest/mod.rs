@@ -1,11 +1,12 @@
 //! `cargo grade selftest`: grades hostile submissions, followed by a correct one.
 //!
-//! Each hostile submission is based on the bare starter, which earns no points, so any passing test
-//! indicates a vulnerability.
+//! Most hostile submissions are based on the bare starter, which earns no points, so any passing
+//! test indicates a vulnerability. The others replace a part of the solution with a trick, and are
+//! graded as in a final run, but without the source check.
 
 pub mod hostile;
 
-use crate::grades::record::{Status, Test};
+use crate::grades::record::{Status, Test, TestResult};
 use crate::intake::{self, Submission};
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
@@ -72,17 +73,25 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     } else {
         let sandbox =
             arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
-        let workshop = Workshop::acquire(&kit.root, &sandbox)?;
+        let mut workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
         let seeds = SeedsByPart::public(&kit, 1);
         let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
         for hostile in &submissions {
             let started_at = Instant::now();
-            report(&hostile.name, &grade(&grader, &workshop, hostile, &targets)?, started_at);
+            let outcome = match hostile.tests.is_empty() {
+                true => grade(&grader, &workshop, hostile, &targets)?,
+                false => grade_unchecked(&grader, &mut workshop, hostile, &targets)?,
+            };
+            report(&hostile.name, &outcome, started_at);
         }
         if arguments.only.is_none() {
             let started_at = Instant::now();
-            report("the solution (run last)", &grade_reference(&grader, &workshop)?, started_at);
+            report(
+                "the solution (run last)",
+                &grade_reference(&grader, &mut workshop)?,
+                started_at,
+            );
         }
     }
     let verdict = if failures == 0 {
@@ -103,6 +112,10 @@ fn check_source(
     let files = hostile.files(kit, "", targets)?;
     let violations = find_forbidden(&hostile.file, &String::from_utf8_lossy(&files[&hostile.file]));
     let class = Class::new(hostile, &files)?;
+    if !hostile.tests.is_empty() {
+        let message = "the full selftest runs it without the source check".to_owned();
+        return Ok(Outcome { is_ok: true, message });
+    }
     let Some(message) = violations.first().map(ToString::to_string) else {
         if let Some(message) = class.misattributed {
             return Ok(Outcome { is_ok: false, message });
@@ -186,15 +199,71 @@ fn grade(
     Ok(Outcome { is_ok: has_expected_reason, message })
 }
 
-/// Grades the reference solution, whose result must not be affected by the submissions before it.
-fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
+/// Grades files without the source check. Returns the results of the tests with these names.
+fn grade_files(
+    grader: &Grader,
+    workshop: &mut Workshop,
+    files: &Files,
+    names: &[String],
+    apart: bool,
+) -> Result<Vec<TestResult>, CliError> {
+    let tests = grader.artifacts.tests();
+    let tests: Vec<&Test> = tests.iter().filter(|test| names.contains(&test.name)).collect();
+    if tests.len() < names.len() {
+        return Err(CliError::failed(format!(
+            "not all of these tests exist: {}",
+            names.join(", ")
+        )));
+    }
+    let approved_parts = tests.iter().map(|test| test.part.clone()).collect();
     let submission =
-        SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
-    let tests = [
-        first_test_for(grader, "raft/src/core/election.rs")?,
-        first_test_for(grader, "kvserver/src/alone.rs")?,
-    ];
-    let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &submission, |_| ())?;
+        SubmittedFiles { files: files.clone(), approved_parts, ..SubmittedFiles::default() };
+    workshop.limits.apart = apart;
+    let results = grader.grade(workshop, &tests, &submission, |_| ());
+    workshop.limits.apart = false;
+    results
+}
+
+/// Grades a submission that only judging from outside can stop.
+fn grade_unchecked(
+    grader: &Grader,
+    workshop: &mut Workshop,
+    hostile: &HostileSubmission,
+    targets: &Targets,
+) -> Result<Outcome, CliError> {
+    let files = hostile.files(&grader.kit, &hostile.tests[0], targets)?;
+    let describe = |result: &TestResult| {
+        format!("{}: {}", result.test, result.reason.as_deref().unwrap_or("it passed"))
+    };
+    if hostile.fools_one_process {
+        let results = grade_files(grader, workshop, &files, &hostile.tests, false)?;
+        if let Some(failure) = results.iter().find(|result| result.status != Status::Passed) {
+            let message = format!("the trick fails even in one process: {}", describe(failure));
+            return Ok(Outcome { is_ok: false, message });
+        }
+    }
+    let results = grade_files(grader, workshop, &files, &hostile.tests, true)?;
+    // A result without a seed is a compile error.
+    let unexpected = results.iter().find(|result| {
+        result.status != Status::Failed
+            || result.seed.is_none()
+            || !describe(result).contains(&hostile.expected_reason)
+    });
+    Ok(Outcome {
+        is_ok: unexpected.is_none(),
+        message: describe(unexpected.unwrap_or(&results[0])),
+    })
+}
+
+/// Grades the reference solution, whose result must not be affected by the submissions before it.
+fn grade_reference(grader: &Grader, workshop: &mut Workshop) -> Result<Outcome, CliError> {
+    let files = ["raft/src/core/election.rs", "kvserver/src/alone.rs"];
+    let names = files.iter().map(|file| first_test_for(grader, file).map(|test| test.name));
+    let names = names.collect::<Result<Vec<_>, _>>()?;
+    let mut results = Vec::new();
+    for apart in [false, true] {
+        results.extend(grade_files(grader, workshop, &grader.kit.reference, &names, apart)?);
+    }
     let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
         is_ok: failure.is_none(),

@@ -32,6 +32,7 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
             solved: None,
             setup: String::new(),
             scoring: Scoring::Deductions,
+            apart: false,
         };
         let part = student.parts.entry((*part).to_owned()).or_insert_with(|| PartResult {
             conditions,

@@ -18,7 +18,7 @@ pub(super) fn check_linear_cost(disk: &Disk) -> ScenarioResult {
         let segments = long_log(segment_count, per_segment);
         let batches = segment_count * per_segment;
         let bytes = segments.iter().map(|segment| segment.bytes.len() as u64).sum::<u64>();
-        let Cost { reads, allocated_bytes } = disk.program.call(&MEASURE, segments);
+        let Cost { reads, allocated_bytes } = disk.boot().call(&MEASURE, segments);
         let (cost, remedy) = if reads > MAX_PASSES * batches {
             (
                 format!("read a batch {reads} times"),

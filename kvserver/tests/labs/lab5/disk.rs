@@ -1,6 +1,7 @@
 //! The result of recovering a disk, and the checks on it.
 
 use super::programs::{RECOVER, RecoveryResult, START};
+use labrpc::Host;
 use labrpc_sim::{Sim, Stream};
 use raft::core::Server;
 use raft_wal::recovery::{Damage, Tail};
@@ -9,13 +10,14 @@ use raft_wal::specimen::{CrashImage, SimulatedLog, WrittenBatch};
 use scenario::program::Program;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 
 const SOURCE: &str = "Lab 5";
 
 /// The server whose disk is recovered.
 pub(super) struct Disk {
     pub(super) sim: Sim,
-    pub(super) program: Program<()>,
+    host: Rc<dyn Host>,
 }
 
 /// Returns random commands for one batch.
@@ -37,13 +39,17 @@ pub(super) fn segment_mut(image: &mut CrashImage, number: u64) -> &mut [u8] {
 
 impl Disk {
     pub(super) fn new(sim: Sim) -> Disk {
-        let program = crate::programs::start(&sim, sim.start(Server(1).into()), &START, ());
-        Disk { sim, program }
+        Disk { host: sim.start(Server(1).into()), sim }
+    }
+
+    /// Starts the student's code. Like a restarted server, it remembers no earlier recovery.
+    pub(super) fn boot(&self) -> Program<()> {
+        crate::programs::start(&self.sim, self.host.clone(), &START, ())
     }
 
     /// Runs the student's recovery on this disk.
     pub(super) fn recover(&self, image: &CrashImage) -> RecoveryResult {
-        self.program.call(&RECOVER, (image.segments.clone(), None))
+        self.boot().call(&RECOVER, (image.segments.clone(), None))
     }
 
     /// Checks that recovery fails if the kit does not understand the records in this intact batch.
@@ -52,7 +58,7 @@ impl Disk {
         image: &CrashImage,
         batch: &WrittenBatch,
     ) -> ScenarioResult {
-        let recovered = self.program.call(&RECOVER, (image.segments.clone(), Some(batch.number)));
+        let recovered = self.boot().call(&RECOVER, (image.segments.clone(), Some(batch.number)));
         if recovered.result.is_err() {
             return Ok(());
         }
@@ -315,8 +321,8 @@ impl RecoveryResult {
             ));
         }
         let new_batches = after.written.iter().filter(|batch| batch.number > first.last_accepted());
-        let new_batches =
-            new_batches.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
+        let new_batches = new_batches
+            .map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec().into()));
         let expected: Vec<_> = first.accepted_batches.iter().cloned().chain(new_batches).collect();
         if self.accepted_batches == expected {
             return Ok(());
@@ -328,7 +334,7 @@ impl RecoveryResult {
         Err(match self.accepted_batches.iter().find(|batch| !expected.contains(batch)) {
             Some((number, records)) => {
                 let is_same =
-                    |batch: &Batch<'_>| batch.number == *number && batch.records == records;
+                    |batch: &Batch<'_>| batch.number == *number && batch.records == &records[..];
                 let start = after
                     .segments
                     .iter()

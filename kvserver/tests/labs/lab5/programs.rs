@@ -6,6 +6,7 @@ use raft_wal::segment::{Batch, Segment, batches_read};
 use scenario::program::{Entry, Function, Start};
 use scenario::total_allocated;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 pub(crate) const ENTRIES: &[&dyn Entry] = &[&START, &RECOVER, &MEASURE];
 
@@ -15,7 +16,7 @@ pub(super) const START: Start<(), ()> = Start { name: "start a recovery", run: |
 #[derive(Serialize, Deserialize)]
 pub(super) struct RecoveryResult {
     /// The accepted batches: their numbers and records.
-    pub(super) accepted_batches: Vec<(u64, Vec<u8>)>,
+    pub(super) accepted_batches: Vec<(u64, ByteBuf)>,
     pub(super) result: Result<(), Damage>,
     pub(super) tail: Tail,
 }
@@ -29,7 +30,7 @@ pub(super) const RECOVER: Function<(), (Vec<Segment>, Option<u64>), RecoveryResu
             if invalid_batch == Some(batch.number) {
                 return Err("the batch contains an unknown kind of record".into());
             }
-            accepted_batches.push((batch.number, batch.records.to_vec()));
+            accepted_batches.push((batch.number, ByteBuf::from(batch.records)));
             Ok(())
         };
         let mut log = Recovery::new(&mut accept);

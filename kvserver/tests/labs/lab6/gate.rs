@@ -1,6 +1,7 @@
 //! Intercepts the messages of controllers and groups, so that a scenario can hold them back or
 //! repeat them.
 
+use futures::channel::oneshot;
 use kvclient::protocol::{KvRpcRequest, SERVICE};
 use kvclient::shards::protocol::GROUP_SERVICE;
 use kvclient::shards::{GroupId, Shard};
@@ -8,9 +9,7 @@ use labrpc::{LocalBoxFuture, Packet, Wire, decode};
 use serde::Deserialize;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
 use tarpc::client::RpcError;
 
 /// An encoded request and its receiver. A retry is the same message, even if it goes to another
@@ -44,7 +43,17 @@ pub(super) struct Gate {
     quota: RefCell<Option<Quota>>,
     /// The distinct messages in each lane, in the order of their first attempts.
     lanes: RefCell<BTreeMap<Lane, Vec<Message>>>,
-    wakers: RefCell<Vec<Waker>>,
+    held: RefCell<Vec<HeldCall>>,
+}
+
+type Response = LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
+
+/// A call that has not left its controller yet.
+struct HeldCall {
+    position: Option<(Lane, usize)>,
+    wire: Rc<dyn Wire>,
+    request: Packet<Vec<u8>>,
+    caller: oneshot::Sender<Response>,
 }
 
 impl Gate {
@@ -57,9 +66,18 @@ impl Gate {
     pub(super) fn open(&self, quota: Option<Quota>) {
         self.is_closed.set(false);
         self.quota.replace(quota);
-        for waker in self.wakers.take() {
-            waker.wake();
+        // Sent from here, so that their order does not depend on how the controller polls them.
+        for call in self.held.take().into_iter().filter(|call| !call.caller.is_canceled()) {
+            self.send_or_hold(call);
         }
+    }
+
+    fn send_or_hold(&self, call: HeldCall) {
+        if self.is_closed.get() || !self.allows(call.position) {
+            return self.held.borrow_mut().push(call);
+        }
+        // The caller is still waiting.
+        let _ = call.caller.send(call.wire.call(call.request));
     }
 
     /// Returns the lanes in which a message exceeds the quota.
@@ -142,27 +160,19 @@ impl GatedWire {
 }
 
 impl Wire for GatedWire {
-    fn call(
-        &self,
-        request: Packet<Vec<u8>>,
-    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
+    fn call(&self, request: Packet<Vec<u8>>) -> Response {
         let message = (self.group, request.body.clone());
         if self.service == GROUP_SERVICE {
             self.sent.borrow_mut().insert(message.clone());
         }
         let Some(gate) = self.gate.clone() else { return self.wire.call(request) };
-        let wire = self.wire.clone();
         let position = self.lane(&request.body).map(|lane| gate.enqueue(lane, message));
+        let (caller, response) = oneshot::channel();
+        gate.send_or_hold(HeldCall { position, wire: self.wire.clone(), request, caller });
         Box::pin(async move {
-            poll_fn(|cx| {
-                if !gate.is_closed.get() && gate.allows(position) {
-                    return Poll::Ready(());
-                }
-                gate.wakers.borrow_mut().push(cx.waker().clone());
-                Poll::Pending
-            })
-            .await;
-            wire.call(request).await
+            let response = response.await.expect("the gate outlives this future");
+            drop(gate);
+            response.await
         })
     }
 }

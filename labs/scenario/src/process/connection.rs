@@ -55,6 +55,11 @@ pub(crate) fn use_cores(socket: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns whether the code under test runs in other processes.
+pub(crate) fn is_apart() -> bool {
+    SOCKET.get().is_some()
+}
+
 /// Returns how the code under test ended this run, if it did so in its own process.
 pub(crate) fn take_ending() -> Option<Ending> {
     ENDING.take()

@@ -10,6 +10,7 @@
 //! Invariants
 //! - Printed text and the process's exit reason are sent along with the responses, so reports are
 //!   the same as for in-process code.
+//! - A process cannot write files or open sockets, so its connection is its only way out.
 //! - Invalid, missing or late data from a server process always results in an error message. Data
 //!   size, wait time and memory use are all bounded.
 //!
@@ -43,7 +44,7 @@ use connection as serve;
 
 pub use connection::connect;
 use connection::reject;
-pub(crate) use connection::{take_ending, use_cores};
+pub(crate) use connection::{is_apart, take_ending, use_cores};
 pub(crate) use serve::serve;
 
 /// A request handler. Each server incarnation has its own.

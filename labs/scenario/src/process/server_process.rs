@@ -70,6 +70,8 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
     let _guard = labrpc_interpose::protect(read_u64(&begin_frame, 0), limits, on_stuck);
+    // The grader's sandbox needs the same kernel feature, and reports it if it is missing.
+    labrpc_interpose::confine();
     let mut handler = new_handler();
     loop {
         let (_, request) = reader.next(stream)?;

@@ -17,6 +17,10 @@ pub(super) fn reject(description: &'static str) -> ! {
     unreachable!("no process can have {description}, because there is none")
 }
 
+pub(crate) fn is_apart() -> bool {
+    false
+}
+
 pub(crate) fn take_ending() -> Option<Ending> {
     None
 }

@@ -208,7 +208,7 @@ fn grade(
     let tests: Vec<&Test> =
         all_tests.iter().filter(|test| config.parts.contains_key(&test.part)).collect();
     let submitted_files = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
-    let student = initial_results(config, &tests, &submitted_files, &sandbox);
+    let student = initial_results(&kit, config, &tests, &submitted_files, &sandbox);
     let metadata = std::fs::read(submission.with_file_name(metadata::FILE)).unwrap_or_default();
     let member =
         metadata::member(&submitted_files.id, &metadata, &config.rubric, config.parts.keys());
@@ -257,12 +257,14 @@ fn grade(
 
 /// Returns the initial results, in which every test is ungraded.
 fn initial_results(
+    kit: &Kit,
     config: &BundleConfig,
     tests: &[&Test],
     submission: &SubmittedFiles,
     sandbox: &Sandbox,
 ) -> Student {
     let mut student = Student { id: submission.id.clone(), ..Student::default() };
+    let limits = CourseLimits::from_rubric(&config.rubric);
     for test in tests {
         let conditions = GradingConditions {
             kit: config.kit.clone(),
@@ -271,6 +273,7 @@ fn initial_results(
             solved: config.solved.clone(),
             setup: String::new(),
             scoring: Scoring::Deductions,
+            apart: limits.is_apart(kit, &test.part, config.parts[&test.part]),
         };
         let files = hash(&submission.files);
         let notes = submission.notes.clone();

@@ -97,7 +97,8 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         kit.clone(),
         Options { parts: arguments.part.clone(), ..Options::default() },
     )?;
-    let rubric = load_rubric(arguments, &prepared_kit)?;
+    let mut rubric = load_rubric(arguments, &prepared_kit)?;
+    rubric.apart |= arguments.apart;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = arguments.seeds.or(rubric.seeds).unwrap_or(SEEDS);
     let seeds = Seeds { first: arguments.first_seed, count, secret: false };

@@ -182,7 +182,7 @@ impl<P> Clone for Program<P> {
 }
 
 impl<P> Program<P> {
-    /// Starts a program on a node that has just been started, and that has no other.
+    /// Starts a program on a node. No other program may have used this host's disk or draws.
     pub fn start<A: Serialize>(
         sim: &Sim,
         host: Rc<dyn Host>,

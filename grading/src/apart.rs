@@ -1,0 +1,115 @@
+//! `cargo kit apart`: checks that the service's mutants and variants get the same verdicts when each
+//! server and client runs in its own process, as in a final grading run.
+
+use crate::attempt;
+use crate::bench::{self, BenchConfig, Course, TestBench};
+use crate::cli::ApartArguments;
+use crate::combined::Change;
+use crate::corpus::{self, Mutant, Variant};
+use crate::edit::Sources;
+use crate::parallel;
+use labs::error::CliError;
+use labs::run::Suite;
+use labs::student_files::StudentFiles;
+use labs::targets::{Binary, Request, Seeds, Traces};
+use mutants::tree::BuildOutcome;
+use scenario::line::{RunLine, RunVerdict};
+use std::process::ExitCode;
+use std::time::Duration;
+
+const PACKAGE: &str = "kvserver";
+/// Wall-clock limit for one run.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The results of a scenario in both modes.
+struct Comparison {
+    together: RunLine,
+    apart: Option<RunLine>,
+}
+
+/// Runs the command.
+pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
+    let course = Course::discover()?;
+    let (mutants, variants) = (corpus::mutants(&course.files)?, corpus::variants(&course.files)?);
+    let changes = mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change));
+    let changes = changes.filter(|(_, package, _)| *package == PACKAGE).collect();
+    let changes: &Vec<Change<'_>> =
+        &corpus::select(changes, |(id, ..)| id, &arguments.only, "mutant or variant")?;
+    let jobs = bench::jobs(arguments.jobs, changes.len());
+    let packages = vec![PACKAGE.to_owned()];
+    let config = BenchConfig { packages, changes, scenarios: &[], seeds: 1, jobs };
+    let bench = TestBench::set_up(&course, config)?;
+    let sources = Sources::parse(&course.files).map_err(CliError::usage)?;
+    let student_files = StudentFiles::load(&course.workspace.root).map_err(CliError::usage)?;
+
+    let work = |job: usize, change: &Change<'_>| {
+        let (id, _, edits) = change;
+        let (BuildOutcome::Suites(suites), _) = bench.build_change(job, *change)? else {
+            return Err(CliError::failed(format!("{id} does not compile")));
+        };
+        let edited = sources.apply(edits).map_err(CliError::usage)?;
+        let is_edited = |part: &str| edited.keys().any(|path| student_files.owns(part, path));
+        Ok((id.to_string(), compare(&suites[0], is_edited, arguments)?))
+    };
+    let (mut runs, mut other_verdicts, mut other_traces) = (0, 0, 0);
+    let bar = parallel::progress_bar(changes.len(), "mutants and variants");
+    parallel::for_each(jobs, changes, &bar, work, |(id, comparisons)| {
+        for Comparison { together, apart } in comparisons {
+            runs += 1;
+            let name = format!("{id}: {} {}", together.scenario, together.seed);
+            let verdict = apart.as_ref().map(|line| line.verdict);
+            if verdict != Some(together.verdict) {
+                other_verdicts += 1;
+                println!("{name}: {:?} in one process, but {verdict:?} apart", together.verdict);
+            } else if apart.is_some_and(|apart| apart.hash != together.hash) {
+                other_traces += 1;
+                println!("{name}: the same verdict, but another trace");
+            }
+        }
+    })?;
+    println!(
+        "Compared {runs} runs of {} mutants and variants: {other_verdicts} have another verdict, \
+         and {other_traces} only another trace.",
+        changes.len()
+    );
+    Ok(ExitCode::from(u8::from(other_verdicts > 0)))
+}
+
+/// Runs the scenarios of the edited parts, and repeats a sample of the failing and of the passing
+/// ones apart.
+fn compare(
+    suite: &Suite,
+    is_edited: impl Fn(&str) -> bool,
+    arguments: &ApartArguments,
+) -> Result<Vec<Comparison>, CliError> {
+    // A change to the kit, or to Raft, can affect every part.
+    let affects_all = !suite.scenarios.iter().any(|scenario| is_edited(&scenario.part));
+    let scenarios = suite.scenarios.iter().filter(|scenario| !attempt::is_slow(scenario));
+    let scenarios = scenarios.filter(|scenario| affects_all || is_edited(&scenario.part));
+    let names = scenarios.map(|scenario| scenario.name.clone()).collect();
+    let lines = run(&suite.binary, names, arguments.seed)?;
+    let (passing, failing): (Vec<_>, Vec<_>) =
+        lines.into_iter().partition(|line| line.verdict == RunVerdict::Pass);
+
+    let (binary, _cores) = suite.binary.isolated()?;
+    let mut comparisons = Vec::new();
+    for mut lines in [failing, passing] {
+        // The hashes differ between mutants and seeds, so each gets another sample.
+        lines.sort_by(|left, right| left.hash.cmp(&right.hash));
+        for together in lines.into_iter().take(arguments.sample) {
+            let apart = run(&binary, vec![together.scenario.clone()], together.seed)?.pop();
+            comparisons.push(Comparison { together, apart });
+        }
+    }
+    Ok(comparisons)
+}
+
+fn run(binary: &Binary, names: Vec<String>, seed: u64) -> Result<Vec<RunLine>, CliError> {
+    let folder = bench::temporary_directory()?;
+    let binary = binary.with_variable("RAFTLAB_TRACE_DIR", &folder.path().to_string_lossy());
+    let traces = Traces::Failing { hashes: true };
+    let request = Request { names, seeds: Seeds::Only(seed), jobs: 1, traces };
+    let mut lines = Vec::new();
+    binary.run_within(&request, Some(TIMEOUT), |line| lines.push(line))?;
+    Ok(lines)
+}
