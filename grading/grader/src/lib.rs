@@ -10,9 +10,9 @@
 //! - `interview` and `exam` ask students about their own code; `selftest` grades hostile
 //!   submissions
 //!
-//! Invariants: in labs 2 and 4 the process that judges a submission contains no student code. In
-//! the other labs, code that could access the results is held for review. If the kit or the machine
-//! fails, the result is *not graded*, never a zero.
+//! Invariants: in a final run, and always in labs 2 and 4, the process that judges a submission
+//! contains no student code. Code that could access the results is held for review. If the kit or
+//! the machine fails, the result is *not graded*, never a zero.
 
 #[macro_use]
 mod html;

@@ -4,13 +4,16 @@
 use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::harness::{simulate, simulate_single_server};
+use crate::history::{History, Progress};
 use crate::lab6;
 use crate::programs::Replicated;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use kvclient::KvError;
-use kvclient::protocol::{KvCall, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request};
-use labrpc::schema::{Action, Node};
+use kvclient::protocol::{
+    KvCall, KvOutcome, KvRpcRequest, MAX_OPERATION_BYTES, Op, Refusal, Request,
+};
+use labrpc::schema::{Action, Event, Node};
 use raft::core::Server;
 use scenario::program::Function;
 use scenario::{Ending, ExtraTest};
@@ -23,7 +26,64 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("kit_the_service_reaches_the_read_index".to_owned(), Box::new(read_index) as _),
         ("kit_repeated_refusals_are_reported".to_owned(), Box::new(repeated_refusals) as _),
         ("kit_refused_votes_are_reported".to_owned(), Box::new(lab6::kit::refused_votes) as _),
+        ("kit_a_false_history_is_noticed".to_owned(), Box::new(false_histories) as _),
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        ("kit_processes_give_the_same_traces".to_owned(), Box::new(same_traces_apart) as _),
     ]
+}
+
+/// Between them, these scenarios use every program. `cargo kit apart` compares the others.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn same_traces_apart() -> anyhow::Result<()> {
+    use std::process::Command;
+    const NAMES: &str = "lab1_07_unknown_outcome,lab1_11_adversary,lab1_12_every_operation,\
+                         lab3a_13_paused_coordinator,lab3a_31_read_at_follower,\
+                         lab3b_04_lagging_server,lab5_01_intact_log,lab6a_03_deterministic,\
+                         lab6b_02_old_copy_deleted,lab6b_05_late_commands,lab6c_07_partitions";
+    let program = std::env::current_exe()?;
+    let socket = program.with_extension(format!("{}", std::process::id()));
+    let socket = std::env::temp_dir().join(socket.file_name().expect("a program has a name"));
+    let mut cores = Command::new(&program).args(["--raftlab", "cores"]).arg(&socket).spawn()?;
+    let mut command = Command::new(&program);
+    command.args(["--raftlab", "run", "--seed", "7", "--no-traces", "--names", NAMES]);
+    let outputs = [command.output(), command.arg("--cores").arg(&socket).output()];
+    cores.kill().and(cores.wait()).and(std::fs::remove_file(socket))?;
+    let [together, apart] = outputs;
+    let [together, apart] = [together?.stdout, apart?.stdout].map(String::from_utf8);
+    let (together, apart) = (together?, apart?);
+    anyhow::ensure!(together.matches(r#""verdict":"pass""#).count() == 11, "{together}");
+    anyhow::ensure!(together == apart, "{together}\n{apart}");
+    Ok(())
+}
+
+/// A client's process that hides, changes or invents an operation is caught.
+fn false_histories() -> anyhow::Result<()> {
+    let get = |key: &str| KvCall::Get { key: key.to_owned() };
+    let value = |value: &str| KvOutcome::Value { value: value.to_owned() };
+    let op = |op_id| Op { client_id: 1, op_id };
+    let invoke = |op_id, key| Event::Invoke { op: op(op_id), call: Box::new(get(key)) };
+    let finish = |op_id, outcome| Event::Return { op: op(op_id), outcome };
+    let is_accepted = |events: &[Event], result| {
+        let mut history = History::default();
+        history.progress = Progress::Requested(get("k"));
+        events.iter().all(|event| history.admit(event)) && history.finish(&result)
+    };
+    let no_quorum = KvError::NoQuorum { within: Default::default() };
+    assert!(is_accepted(&[invoke(1, "k"), finish(1, value("v"))], Ok(value("v"))));
+    assert!(is_accepted(&[], Err(no_quorum.clone())));
+    assert!(!is_accepted(&[invoke(1, "k"), finish(1, value("v"))], Err(no_quorum)));
+    for events in [
+        &[][..],
+        &[invoke(1, "k")],
+        &[finish(1, value("v"))],
+        &[invoke(1, "k"), finish(1, KvOutcome::Unknown {})],
+        &[invoke(1, "other"), finish(1, value("v"))],
+        &[invoke(2, "k"), finish(2, value("v"))],
+        &[invoke(1, "k"), finish(1, value("v")), invoke(2, "k"), finish(2, value("v"))],
+    ] {
+        assert!(!is_accepted(events, Ok(value("v"))), "{events:?}");
+    }
+    Ok(())
 }
 
 /// The server responds to every request, so the report must not say that it is silent.

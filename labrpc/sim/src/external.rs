@@ -55,7 +55,8 @@ impl ExternalNode {
 
     /// Returns whether code that runs now can affect the run.
     pub fn can_run(&self) -> bool {
-        self.is_alive() && turn::current_turn().is_some() && !turn::is_down()
+        let is_in_turn = turn::current_turn().is_some() && !std::thread::panicking();
+        is_in_turn && self.is_alive() && !turn::is_down()
     }
 
     /// Works like [`Sim::on_sync`].

@@ -27,8 +27,10 @@ fn main() -> ExitCode {
         }
         #[cfg(target_os = "linux")]
         Ok("processes") => {
-            use processes::suite;
-            return scenario::main_with(&suite::scenarios(), Vec::new(), Some(&suite::TOOLS));
+            use processes::{programs, suite};
+            programs::PROGRAMS.offer();
+            let scenarios = [suite::scenarios(), programs::scenarios()].concat();
+            return scenario::main_with(&scenarios, Vec::new(), Some(&suite::TOOLS));
         }
         Ok("troubled") => return scenario::main(&fake::shrinkable_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&fake::scenarios(), Vec::new()),

@@ -2,6 +2,7 @@
 //! every invalid or missing response produces an error message.
 
 mod hostile;
+pub(crate) mod programs;
 pub(crate) mod suite;
 
 use crate::{command, temp_dir};
@@ -12,6 +13,8 @@ use std::path::Path;
 tests! {
     separate_processes_give_the_same_reports,
     separate_processes_share_no_statics,
+    programs_give_the_same_traces,
+    programs_cannot_act_for_others,
     hostile::frames_can_arrive_in_pieces,
     hostile::invalid_responses_are_reported,
 }
@@ -58,7 +61,8 @@ fn separate_processes_give_the_same_reports() {
                 "{in_process:?}\n{isolated:?}"
             );
         } else {
-            assert_eq!(in_process.report, isolated.report, "the reports on {name} differ");
+            let report = isolated.report.as_ref().map(|report| report.replace(" --apart", ""));
+            assert_eq!(in_process.report, report, "the reports on {name} differ");
         }
         assert_eq!(in_process.verdict, isolated.verdict, "{name}");
         let should_pass = ["echoes", "prints"].contains(&name.as_str());
@@ -88,4 +92,44 @@ fn separate_processes_share_no_statics() {
     };
     let first = hashes_for("4");
     assert_eq!(first, hashes_for("4"));
+}
+
+fn programs_give_the_same_traces() {
+    let folder = temp_dir();
+    let socket = folder.path().join("cores");
+    let _cores = cores(&socket);
+    let in_process = runs("works", "20", None, folder.path());
+    let isolated = runs("works", "20", Some(&socket), folder.path());
+    for (seed, run) in in_process.iter().enumerate() {
+        assert!(run.verdict == RunVerdict::Pass && run.rpcs > 50, "{run:?}");
+        assert_eq!(Some(run), isolated.get(seed));
+    }
+
+    // A failure has the events of its own turn too.
+    let summaries = |socket| {
+        let runs = runs("gives_up,spins,blocks", "1", socket, folder.path()).into_iter();
+        Vec::from_iter(
+            runs.map(|run| (run.cause.expect("it fails").kind, run.virtual_ns, run.rpcs)),
+        )
+    };
+    assert_eq!(summaries(None), summaries(Some(&socket)));
+    let report = runs("gives_up", "1", Some(&socket), folder.path()).remove(0).report;
+    for text in ["there is no entry 7", "prints: gives_up", "replay gives_up 0 --apart"] {
+        crate::assert_contains(report.as_deref().expect("it fails"), text);
+    }
+}
+
+fn programs_cannot_act_for_others() {
+    let folder = temp_dir();
+    let socket = folder.path().join("cores");
+    let _cores = cores(&socket);
+    for (name, text) in [
+        ("fakes_crash", "s1's process recorded an event that did not happen"),
+        ("fakes_operation", "s1's process recorded an event that did not happen"),
+        ("writes", "Operation not permitted"),
+    ] {
+        let run = runs(name, "1", Some(&socket), folder.path()).remove(0);
+        crate::assert_contains(&run.cause.expect("it fails").sentence, text);
+    }
+    assert_eq!(runs("writes", "1", None, folder.path())[0].verdict, RunVerdict::Pass);
 }

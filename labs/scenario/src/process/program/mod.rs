@@ -19,7 +19,7 @@ pub(super) use guest::{capture_print, interrupt, take_refused_call};
 
 use super::{RequestHandler, connect, reject};
 use labrpc::{Handler, Host, LocalBoxFuture, Wire, decode, encode};
-use labrpc_sim::Sim;
+use labrpc_sim::{ExternalNode, Sim};
 use proxy::Remote;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -163,21 +163,31 @@ impl Programs {
 pub struct Program<P> {
     sim: Sim,
     node: Node,
-    place: Place<P>,
+    place: Rc<OnNode<Place<P>>>,
 }
 
 enum Place<P> {
     Local(Rc<P>),
-    Remote(Rc<Remote>),
+    Remote(Remote),
 }
 
 impl<P> Clone for Program<P> {
     fn clone(&self) -> Self {
-        let place = match &self.place {
-            Place::Local(program) => Place::Local(program.clone()),
-            Place::Remote(remote) => Place::Remote(remote.clone()),
-        };
-        Program { sim: self.sim.clone(), node: self.node, place }
+        Program { sim: self.sim.clone(), node: self.node, place: self.place.clone() }
+    }
+}
+
+/// A value whose destructor is a node's code, although the scenario drops it.
+struct OnNode<T> {
+    node: ExternalNode,
+    value: Option<T>,
+}
+
+impl<T> Drop for OnNode<T> {
+    fn drop(&mut self) {
+        if self.node.can_run() {
+            self.node.run(|| self.value = None);
+        }
     }
 }
 
@@ -199,10 +209,15 @@ impl<P> Program<P> {
             Some(transport) => {
                 let remote = Remote::new(sim.external_node(node), environment, transport);
                 remote.call(start.name, encode(&argument));
-                Place::Remote(Rc::new(remote))
+                Place::Remote(remote)
             }
         });
+        let place = Rc::new(OnNode { node: sim.external_node(node), value: Some(place) });
         Program { sim: sim.clone(), node, place }
+    }
+
+    fn place(&self) -> &Place<P> {
+        self.place.value.as_ref().expect("only the destructor takes the value")
     }
 
     /// Calls a function.
@@ -211,7 +226,7 @@ impl<P> Program<P> {
         function: &Function<P, A, R>,
         argument: A,
     ) -> R {
-        self.sim.on_sync(self.node, || match &self.place {
+        self.sim.on_sync(self.node, || match self.place() {
             Place::Local(program) => (function.run)(program, argument),
             Place::Remote(remote) => decode_result(&remote.call(function.name, encode(&argument))),
         })
@@ -220,7 +235,7 @@ impl<P> Program<P> {
     /// Calls a function of the kit that changes nothing. Scenarios poll these, so a program in
     /// another process is asked only if it has run since the last time.
     pub fn observe<R: DeserializeOwned>(&self, function: &Function<P, (), R>) -> R {
-        match &self.place {
+        match self.place() {
             Place::Local(program) => (function.run)(program, ()),
             Place::Remote(remote) => {
                 self.sim.on_sync(self.node, || decode_result(&remote.observe(function.name)))
@@ -229,26 +244,26 @@ impl<P> Program<P> {
     }
 
     /// Calls a function, which runs whenever this future is polled.
-    pub async fn call_async<A: Serialize, R: DeserializeOwned>(
+    pub async fn call_async<A: Serialize, R: DeserializeOwned + 'static>(
         &self,
         function: &AsyncFunction<P, A, R>,
         argument: A,
     ) -> R {
-        match &self.place {
-            Place::Local(program) => {
-                self.sim.on(self.node, (function.run)(program.clone(), argument)).await
-            }
+        let future: LocalBoxFuture<'_, R> = match self.place() {
+            Place::Local(program) => (function.run)(program.clone(), argument),
             Place::Remote(remote) => {
                 let call = remote.call_async(function.name, encode(&argument));
-                self.sim.on(self.node, async { decode_result(&call.await) }).await
+                Box::pin(async { decode_result(&call.await) })
             }
-        }
+        };
+        let mut call = OnNode { node: self.sim.external_node(self.node), value: Some(future) };
+        self.sim.on(self.node, call.value.as_mut().expect("it has just been set")).await
     }
 
     /// Shows `is_true` each event that a program in another process reports from now on. A false
     /// one ends the run. Returns whether the program is in another process.
     pub fn audit(&self, is_true: impl FnMut(&Event) -> bool + 'static) -> bool {
-        let Place::Remote(remote) = &self.place else { return false };
+        let Place::Remote(remote) = self.place() else { return false };
         remote.audit(Box::new(is_true));
         true
     }
@@ -262,7 +277,7 @@ impl<P> Program<P> {
     /// Returns the size of the disk in bytes when a sync last completed, if the program is in
     /// another process.
     pub fn synced_bytes(&self) -> Option<u64> {
-        let Place::Remote(remote) = &self.place else { return None };
+        let Place::Remote(remote) = self.place() else { return None };
         Some(remote.synced_bytes())
     }
 }

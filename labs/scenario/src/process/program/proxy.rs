@@ -239,8 +239,8 @@ impl Proxy {
 
     /// Runs a destructor in the guest, unless it can have no effect.
     fn run_destructor(self: &Rc<Self>, command: Command) {
-        if self.node.can_run() && !std::thread::panicking() {
-            self.node.run(|| self.run_turn(command, false));
+        if self.node.can_run() {
+            self.run_turn(command, false);
         }
     }
 
