@@ -2,6 +2,7 @@
 //! checkout's cargo configuration uses this command as its runner, so `cargo test` and `cargo labs`
 //! never run a student's code with the instructor's privileges.
 
+use crate::runner::prepared::SERVICE_JUDGE_FILE;
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
 use labs::error::CliError;
@@ -62,7 +63,7 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         results.unwrap_or_else(|| target.and_then(Path::parent).unwrap_or(&root).join("raftlab"));
     std::fs::create_dir_all(&results).map_err(|error| spawn_error(program, &error))?;
     let mut writable = vec![results.clone()];
-    // With `--apart`, the servers' cores listen on a socket.
+    // With `--apart`, the program that starts the servers listens on a socket.
     let option_value = |word: &str| {
         arguments
             .iter()
@@ -74,7 +75,12 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
     );
     if let (Some(_), Some(judge)) = (option_value("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
-        return run_directly(Path::new(&judge), arguments);
+        let mut judge = PathBuf::from(judge);
+        // A test program runs in the folder of its package.
+        if current_dir.ends_with("kvserver") {
+            judge.set_file_name(SERVICE_JUDGE_FILE);
+        }
+        return run_directly(&judge, arguments);
     }
     // The script can be anywhere, so it needs its own read permission.
     let script = option_value("--script").map(PathBuf::from).filter(|script| script.is_file());

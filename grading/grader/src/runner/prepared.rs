@@ -16,7 +16,8 @@ use std::path::PathBuf;
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
-const SERVICE_JUDGE_FILE: &str = "service-judge";
+/// It is next to the other judge.
+pub(crate) const SERVICE_JUDGE_FILE: &str = "service-judge";
 const TESTS_FILE: &str = "tests.json";
 
 /// The conditions under which a part was graded: its name, its grading conditions, and the resource

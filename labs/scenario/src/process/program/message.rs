@@ -18,6 +18,11 @@ pub(super) type TaskId = u64;
 pub(super) type WaitId = u64;
 pub(super) type CallResult = Result<Packet<Vec<u8>>, ServerError>;
 
+/// Like [`labrpc::encode`], but faster for many small fields.
+pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(message, Vec::with_capacity(512)).expect("every length is known")
+}
+
 /// The first request.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Setup {
@@ -95,7 +100,7 @@ pub(super) enum Action {
     Abandon(WaitId),
     Write(Vec<u8>),
     ForgetBefore(u64),
-    /// The code has ended its process. The next frame says how.
+    /// The code has ended its process. The next frame has the reason.
     Interrupted,
 }
 

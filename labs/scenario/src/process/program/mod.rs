@@ -12,8 +12,10 @@
 //! until it is idle, which would reorder its tasks and the scenario's.
 
 mod guest;
+mod host;
 mod message;
 mod proxy;
+mod tasks;
 
 pub(super) use guest::{capture_print, interrupt, take_refused_call};
 

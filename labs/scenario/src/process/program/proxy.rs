@@ -5,7 +5,7 @@
 //! while that incarnation is alive.
 
 use super::message::{
-    Action, CallResult, Command, CompactEvent, Request, SETUP_PREFIX, Setup, TaskId, WaitId,
+    self, Action, CallResult, Command, CompactEvent, Request, SETUP_PREFIX, Setup, TaskId, WaitId,
 };
 use super::{Environment, Programs, decode_result};
 use crate::process::{RequestHandler, reject};
@@ -247,7 +247,7 @@ impl Proxy {
     fn run_turn(self: &Rc<Self>, command: Command, is_whole_task: bool) {
         self.observation.take();
         let host = &self.environment.host;
-        let request = encode(&Request {
+        let request = message::encode(&Request {
             now: host.now(),
             last_record: host.recorder().position().seq,
             completed: self.take_completed(),
