@@ -5,7 +5,7 @@
 
 use crate::auth::Credentials;
 use crate::handshake::{Handshake, Hello, Purpose};
-use crate::protocol::{ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
+use crate::protocol::{Check, ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
 use futures::future::join_all;
@@ -60,6 +60,20 @@ pub enum ClusterError {
     /// The operating system's random number generator failed.
     #[error("cannot generate random numbers: {0}")]
     Host(#[from] io::Error),
+}
+
+impl ClusterError {
+    /// Returns the error for a write that this server has refused because the store is full. A new
+    /// variant would break callers that match on all of them.
+    pub(crate) fn store_full(address: &str) -> ClusterError {
+        ClusterError::NoAnswer(vec![(address.to_owned(), NodeError::NoSpace.to_string())])
+    }
+
+    /// Whether a write was refused because the store is full.
+    pub fn is_store_full(&self) -> bool {
+        matches!(self, ClusterError::NoAnswer(reasons)
+            if reasons.iter().any(|(_, reason)| *reason == NodeError::NoSpace.to_string()))
+    }
 }
 
 /// Connections to the servers of a cluster. Use it inside a `LocalSet`.
@@ -238,6 +252,23 @@ impl Cluster {
             results.extend([next]);
         }
         results
+    }
+
+    /// Whether the cluster reports within two seconds that it refuses writes for lack of memory or
+    /// disk space. A [`KvClient`] reports these refusals as the lack of a quorum.
+    pub async fn is_full(&self) -> bool {
+        let ask = async {
+            let (status, members) = self.discover().await.ok()?;
+            let leader = status.leader?;
+            let checks = self.broadcast(&members, async |node| node.checks(context()).await).await;
+            Some(checks.iter().any(|(server, checks)| {
+                let mut checks = checks.iter().flatten();
+                checks.any(|check| {
+                    check.fails(Check::MEMORY) || (*server == leader && check.fails("disk"))
+                })
+            }))
+        };
+        timeout(Duration::from_secs(2), ask).await.is_ok_and(|is_full| is_full == Some(true))
     }
 
     /// Returns the status of one server that knows the leader, and the members as in

@@ -6,7 +6,7 @@
 
 use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
 use crate::handshake::{self, ClientExtension, Purpose};
-use crate::protocol::{Check, ClientIdLease, NodeError, NodeRpcClient, NodeStatus};
+use crate::protocol::{Check, ClientIdLease, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::tls::Tls;
 use futures::FutureExt;
@@ -80,7 +80,7 @@ impl Cluster {
     /// # Errors
     /// Returns the outer error without sending the write if the first server is unavailable or runs
     /// an earlier version. Use a [client](Cluster::client) then. If the store has reached its
-    /// memory quota, the write is not applied either, and the reason is [`NodeError::NoSpace`].
+    /// memory quota, the write is not applied either; see [`ClusterError::is_store_full`].
     pub async fn write_once(
         &self,
         call: &KvCall,
@@ -127,8 +127,7 @@ impl Cluster {
             && let Ok(checks) = node.checks(context()).await
             && checks.iter().any(|check| check.fails(Check::MEMORY))
         {
-            let reason = NodeError::NoSpace.to_string();
-            return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
+            return Err(ClusterError::store_full(address));
         }
         let may_be_applied = match response {
             Ok(Response::Done(outcome)) => {

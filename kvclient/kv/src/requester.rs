@@ -85,13 +85,13 @@ impl Requester {
     pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
         let deadline = Instant::now() + self.timeout;
         let outcome = match self.cluster.write_once(&call, self.timeouts()).await {
-            Ok(outcome) => outcome?,
-            Err(error) if error.to_string().contains(&NodeError::NoSpace.to_string()) => {
+            Ok(outcome) => self.explain(outcome).await?,
+            Err(error) if error.is_store_full() => {
                 return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
             }
             Err(error) => {
                 let mut client = self.client_until(deadline, Some(error.to_string())).await?;
-                let outcome = client.operate(call.clone()).await?;
+                let outcome = self.explain(client.operate(call.clone()).await).await?;
                 if outcome != (KvOutcome::Unknown {}) {
                     self.cluster.release_client(client).await;
                 }
@@ -104,6 +104,20 @@ impl Requester {
             actual => {
                 Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into())
             }
+        }
+    }
+
+    /// Converts the result of a write, and names a full store as the cause of a refusal.
+    pub(crate) async fn explain<T>(&self, result: Result<T, KvError>) -> Result<T, Failure> {
+        let full = NodeError::NoSpace;
+        match result {
+            Err(KvError::NoQuorum { .. }) if self.cluster.is_full().await => {
+                Err(Failure::Cluster(full.to_string()))
+            }
+            Err(error @ KvError::Unknown { .. }) if self.cluster.is_full().await => {
+                Err(Failure::Cluster(format!("{error}. Also, {full}")))
+            }
+            result => Ok(result?),
         }
     }
 

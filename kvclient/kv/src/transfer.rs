@@ -193,8 +193,8 @@ impl Import<'_> {
                 }
                 Ok::<_, KvError>(())
             });
-        try_join_all(writes).await?;
         let requester = self.requester;
+        requester.explain(try_join_all(writes).await).await?;
         let puts = binary
             .into_iter()
             .map(async |(key, value)| requester.put_bytes(key.into(), value.into(), 0).await);

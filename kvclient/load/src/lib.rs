@@ -25,7 +25,7 @@ mod work;
 
 pub use chart::draw;
 pub use http::{Http, HttpClient};
-pub use native::Native;
+pub use native::{Native, NativeClient};
 pub use plan::{Length, Plan};
 pub use report::{Latency, Report, Slice};
 pub use run::{LoadError, run};

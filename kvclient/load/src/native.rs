@@ -20,6 +20,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 /// The servers of a cluster.
 #[derive(Clone, Debug)]
@@ -58,7 +60,7 @@ impl Native {
         members.iter().map(|(server, address)| (*server, connection_to(address))).collect()
     }
 
-    async fn clients(&self, numbers: Range<usize>) -> Result<Vec<KvClient>, ClusterError> {
+    async fn clients(&self, numbers: Range<usize>) -> Result<Vec<NativeClient>, ClusterError> {
         let cluster = Cluster::new(self.servers.clone(), self.options.clone());
         let (status, members) = cluster.discover().await?;
         // Retry sooner than a normal client, to measure precisely when the servers are available
@@ -88,27 +90,70 @@ impl Native {
                 .map(end_for);
             clients.push(KvClient::start_after(host, client_id, last_op, ends, timeouts));
         }
-        Ok(clients)
+        let space = Rc::new(Space { cluster, last_answer: Mutex::default() });
+        let wrap = |client| NativeClient { client, space: space.clone(), was_full: false };
+        Ok(clients.into_iter().map(wrap).collect())
     }
 }
 
 impl Store for Native {
-    type Client = KvClient;
+    type Client = NativeClient;
 
-    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<KvClient>> {
+    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<NativeClient>> {
         self.clients(clients).await.map_err(|error| anyhow::anyhow!("{error}"))
     }
 }
 
-impl Client for KvClient {
+/// Asks whether the store is full, at most once a second for all clients of a thread.
+struct Space {
+    cluster: Cluster,
+    last_answer: Mutex<Option<(Instant, bool)>>,
+}
+
+impl Space {
+    async fn is_full(&self) -> bool {
+        let mut last_answer = self.last_answer.lock().await;
+        if last_answer.is_none_or(|(at, _)| at.elapsed() > Duration::from_secs(1)) {
+            let is_full = self.cluster.is_full().await;
+            *last_answer = Some((Instant::now(), is_full));
+        }
+        last_answer.is_some_and(|(_, is_full)| is_full)
+    }
+}
+
+/// A client of the native protocol.
+pub struct NativeClient {
+    client: KvClient,
+    space: Rc<Space>,
+    /// Whether the store was full at the last write. Further ones then fail without a timeout.
+    was_full: bool,
+}
+
+impl Client for NativeClient {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
-        KvClient::operate(self, call).await.map_err(|error| match error {
-            KvError::NoQuorum { .. } => {
+        const FULL: &str = "the store is full; delete keys and then run `kv compact`";
+
+        let needs_space = !matches!(call, KvCall::Get { .. } | KvCall::Delete { .. });
+        if needs_space && self.was_full {
+            self.was_full = Box::pin(self.space.is_full()).await;
+            if self.was_full {
+                return Err(OperationError::refused(FULL));
+            }
+        }
+        let error = match self.client.operate(call).await {
+            Ok(outcome) => return Ok(outcome),
+            Err(KvError::NoQuorum { .. }) => {
                 OperationError::refused("no leader with a quorum accepted the request")
             }
-            KvError::Unknown { .. } => OperationError::unknown("no server responded"),
-            KvError::TooLarge(_) => OperationError::refused("request exceeds the size limit"),
-            KvError::Nonsense { .. } => OperationError::unknown("unexpected response"),
-        })
+            Err(KvError::Unknown { .. }) => OperationError::unknown("no server responded"),
+            Err(KvError::TooLarge(_)) => {
+                return Err(OperationError::refused("request exceeds the size limit"));
+            }
+            Err(KvError::Nonsense { .. }) => {
+                return Err(OperationError::unknown("unexpected response"));
+            }
+        };
+        self.was_full = needs_space && Box::pin(self.space.is_full()).await;
+        Err(if self.was_full { OperationError { kind: FULL.to_owned(), ..error } } else { error })
     }
 }

@@ -202,6 +202,12 @@ pub struct EventScan {
 }
 
 impl EventScan {
+    /// Returns the number of changes that the current revision may still add to the batch.
+    pub fn remaining_changes(&self, store: &Store) -> usize {
+        let position = |revision| store.changes.position_of(revision);
+        (position(self.next.saturating_add(1)) - position(self.next)).saturating_sub(self.offset)
+    }
+
     /// Scans up to `budget` changes. Returns true once the batch is complete.
     pub fn step(&mut self, store: &Store, keys: &Keys, budget: usize) -> bool {
         let first = store.changes.position_of(self.next) + self.offset;

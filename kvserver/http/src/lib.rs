@@ -33,6 +33,7 @@ mod services;
 mod store;
 mod transfer;
 mod update;
+mod watch;
 mod write;
 
 pub use forwarder::{Forwarder, Node, Sessions};
@@ -57,6 +58,8 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
     /// The bytes that are available for large request bodies.
     large_bodies: std::sync::Arc<tokio::sync::Semaphore>,
+    /// The bytes that are available for large batches of events.
+    large_batches: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
 /// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check)
@@ -74,7 +77,7 @@ fn router(app: App, checks: bool) -> Router {
         )
         .route("/pairs", get(store::pairs))
         .route("/txn", post(store::txn))
-        .route("/watch", get(store::watch))
+        .route("/watch", get(watch::watch))
         .route("/leases", get(store::leases).post(store::grant))
         .route("/leases/{lease}", get(store::remaining).post(store::renew).delete(store::revoke))
         .route("/services", get(services::list_all))

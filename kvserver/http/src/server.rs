@@ -193,7 +193,9 @@ impl HttpServer {
         let node = backend.node.clone();
         let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
         let large_bodies = Arc::new(Semaphore::new(crate::body::LARGE_BODIES_BYTES));
-        let app = App { node, backend, limits: self.limits.clone(), imports, large_bodies };
+        let large_batches = Arc::new(Semaphore::new(crate::watch::LARGE_BATCHES_BYTES));
+        let limits = self.limits.clone();
+        let app = App { node, backend, limits, imports, large_bodies, large_batches };
         let routes = |checks| {
             if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
         };

@@ -1,4 +1,4 @@
-//! `/txn`, `/pairs`, `/watch` and `/leases`, which require the store. The JSON format is defined in
+//! `/txn`, `/pairs` and `/leases`, which require the store. The JSON format is defined in
 //! [`kv_cluster::json`].
 
 use crate::App;
@@ -7,22 +7,17 @@ use crate::body::collect_for_write;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request};
-use axum::http::{HeaderValue, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
 use axum::response::Response;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{Stream, stream};
 use kv_cluster::json;
-use kv_cluster::protocol::{Consistency, Events};
-use kv_store::{
-    Answer, Command, CommandError, Done, Event, Keys, LeaseId, Operation, Pair, Read, Revision,
-};
+use kv_cluster::protocol::Consistency;
+use kv_store::{Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Pair, Read};
 use labrpc::context;
 use serde::Deserialize;
 use serde_json::{Value, json as object};
 use std::io;
 
-/// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive
-/// line.
-const WATCH_TIMEOUT_MS: u64 = 4_000;
 /// The approximate size of the parts in which pairs and events are sent.
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -59,7 +54,9 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
 }
 
 /// Joins texts into chunks, which are encoded only when the client is ready for them.
-fn chunks(mut texts: impl Iterator<Item = String>) -> impl Stream<Item = io::Result<Bytes>> {
+pub(crate) fn chunks(
+    mut texts: impl Iterator<Item = String>,
+) -> impl Stream<Item = io::Result<Bytes>> {
     stream::iter(std::iter::from_fn(move || {
         let mut chunk = texts.next()?;
         while chunk.len() < CHUNK_BYTES
@@ -71,7 +68,7 @@ fn chunks(mut texts: impl Iterator<Item = String>) -> impl Stream<Item = io::Res
     }))
 }
 
-fn to_json(value: &impl serde::Serialize) -> String {
+pub(crate) fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).expect("responses are always serializable")
 }
 
@@ -102,7 +99,7 @@ fn stream_answer(mut answer: Answer) -> Response {
 }
 
 /// Returns the keys selected by the parameters: a single key, all keys with a prefix, or all keys.
-fn keys(query: &Query) -> Keys {
+pub(crate) fn keys(query: &Query) -> Keys {
     match &query.key {
         Some(key) => Keys::One(key.clone()),
         None if query.prefix.is_empty() => Keys::all(),
@@ -115,43 +112,6 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let limit = Some(query.limit.unwrap_or(1_000).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
     Ok(stream_answer(find(&app, read, query.consistency).await?))
-}
-
-/// Returns the next events for these keys.
-async fn events(
-    app: &App,
-    keys: &Keys,
-    from: Option<Revision>,
-    timeout_ms: u64,
-) -> Result<Events, ApiError> {
-    Ok(app.await_response(app.node.events(context(), keys.clone(), from, timeout_ms)).await???)
-}
-
-fn lines(events: Vec<Event>) -> impl Iterator<Item = String> {
-    events.into_iter().map(|event| to_json(&json::event(&event)) + "\n")
-}
-
-/// Streams events, one per line, until the client disconnects. Empty lines serve as keep-alives.
-pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
-    let query = Query::parse(&uri, &["key", "prefix", "revision"])?;
-    let keys = keys(&query);
-    // Errors must be detected before the header is sent.
-    let first_batch = events(&app, &keys, query.revision, 0).await?;
-    let batches = stream::try_unfold(first_batch.next, move |from| {
-        let (app, keys) = (app.clone(), keys.clone());
-        async move {
-            let batch = events(&app, &keys, Some(from), WATCH_TIMEOUT_MS).await;
-            let batch = batch.map_err(|error| io::Error::other(format!("{error:?}")))?;
-            let keep_alive = batch.events.is_empty().then(|| "\n".to_owned());
-            io::Result::Ok(Some((chunks(lines(batch.events).chain(keep_alive)), batch.next)))
-        }
-    });
-    let body = chunks(lines(first_batch.events)).chain(batches.try_flatten());
-    let mut response = Response::new(Body::from_stream(body));
-    set_content_headers(&mut response, "application/x-ndjson");
-    // nginx would otherwise buffer events.
-    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-    Ok(response)
 }
 
 fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {

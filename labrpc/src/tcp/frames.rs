@@ -17,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const HEADER_BYTES: usize = 4;
 /// Minimum number of bytes to read at once.
 const MIN_READ_BYTES: usize = 64 << 10;
+/// The most that a buffer keeps after a large message.
+const MAX_IDLE_BYTES: usize = 2 * MIN_READ_BYTES;
 
 /// The frames of one stream, in both directions.
 pub(super) struct Frames {
@@ -86,7 +88,7 @@ impl Frames {
         // will arrive.
         let capacity = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
         if self.input.len() < capacity
-            || (self.end < MIN_READ_BYTES && self.input.len() > 16 * MIN_READ_BYTES)
+            || (self.end < MIN_READ_BYTES && self.input.len() > MAX_IDLE_BYTES)
         {
             self.input.resize(capacity, 0);
             self.input.shrink_to(capacity);
@@ -109,6 +111,7 @@ impl Frames {
         } else {
             self.output.drain(..std::mem::take(&mut self.written));
             self.output.append(frames);
+            frames.shrink_to(MAX_IDLE_BYTES);
         }
     }
 
@@ -131,7 +134,7 @@ impl Frames {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
         self.written = 0;
         self.output.clear();
-        self.output.shrink_to(16 * MIN_READ_BYTES);
+        self.output.shrink_to(MAX_IDLE_BYTES);
         Poll::Ready(Ok(()))
     }
 }
@@ -190,4 +193,19 @@ fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
         }
         Err(error) => Err(invalid_data_error(error.to_string())),
     }
+}
+
+#[test]
+fn an_idle_connection_keeps_little_memory_after_large_messages() {
+    let stream = tokio::io::duplex(2 << 20);
+    let [mut near, mut far] = [stream.0, stream.1].map(|end| Frames::new(Box::new(end), 1 << 20));
+    let (cx, mut queue) = (&mut Context::from_waker(std::task::Waker::noop()), Vec::new());
+    for _ in 0..2 {
+        encode_frame(&"x".repeat(500_000), 1 << 20, &mut queue).expect("it is small enough");
+        near.enqueue(&mut queue);
+    }
+    assert!(near.poll_flush_frames(cx).is_ready());
+    let received = [(); 3].map(|()| matches!(far.poll_message::<String>(cx), Poll::Ready(Ok(_))));
+    assert_eq!(received, [true, true, false]);
+    assert!([queue, near.output, far.input].iter().all(|kept| kept.capacity() < 200_000));
 }

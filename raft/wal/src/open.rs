@@ -229,7 +229,7 @@ fn resume_log(
 pub(crate) fn read_saved(
     folder: &Arc<dyn Folder>,
     snapshots: &Snapshots,
-) -> Result<Saved, OpenError> {
+) -> Result<(Saved, Entries), OpenError> {
     let ScannedLog { replay, extents, .. } = scan_log(&**folder, snapshots.disk())?;
     let content =
         replay.finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"));
@@ -238,7 +238,7 @@ pub(crate) fn read_saved(
         byte: None,
         what: fault,
     })?;
-    Entries { folder: folder.clone(), extents, base: content.metadata.base.0 }.add_to(content.saved)
+    Ok((content.saved, Entries { folder: folder.clone(), extents, base: content.metadata.base.0 }))
 }
 
 /// Reads all segments in order.

@@ -6,7 +6,7 @@
 
 use crate::files::Folder;
 use crate::open::read_saved;
-use crate::{OpenError, Snapshots};
+use crate::{Entries, OpenError, Snapshots};
 use raft::core::{Change, Index, Saved};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +30,10 @@ impl DiskReader {
     pub fn read(&self) -> Result<Saved, OpenError> {
         // Load the commit index first, because the files can only gain entries after that.
         let committed: Index = self.committed.load(Ordering::Acquire);
-        let read = || read_saved(&self.folder, &self.snapshots);
+        let read = || {
+            let (saved, entries) = read_saved(&self.folder, &self.snapshots)?;
+            entries.add_to(saved)
+        };
         // If the server starts a new segment during a read, the end of the old one may appear to be
         // missing. Retry.
         let mut saved = read().or_else(|_| read()).or_else(|_| read())?;
@@ -39,5 +42,16 @@ impl DiskReader {
             saved.log.rewrite(&Change { from: committed + 1, entries: Vec::new() });
         }
         Ok(saved)
+    }
+
+    /// Like [`read`](Self::read), but leaves the entries on disk. Only those up to the returned
+    /// index are committed.
+    ///
+    /// # Errors
+    /// Returns an error if the directory cannot be read, or if it changed during the read.
+    pub fn read_lazily(&self) -> Result<(Saved, Entries, Index), OpenError> {
+        let committed = self.committed.load(Ordering::Acquire);
+        let (saved, entries) = read_saved(&self.folder, &self.snapshots)?;
+        Ok((saved, entries, committed))
     }
 }

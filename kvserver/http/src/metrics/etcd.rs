@@ -161,66 +161,17 @@ impl EtcdMetrics {
         store: &Store,
         quota: Option<u64>,
     ) -> String {
-        let is_learner =
-            status.members.iter().any(|member| member.server == status.server && !member.votes);
-        let revision = |revision: i64| revision.unsigned_abs();
-        let gauges = [
-            (
-                "server_has_leader",
-                "Whether this server knows the leader",
-                status.leader.is_some().into(),
-            ),
-            (
-                "server_is_leader",
-                "Whether this server is the leader",
-                (status.role == Role::Leader).into(),
-            ),
-            ("server_is_learner", "Whether this server is a learner", is_learner.into()),
-            (
-                "server_proposals_committed_total",
-                "Index of the last committed entry",
-                status.commit_index,
-            ),
-            (
-                "server_proposals_applied_total",
-                "Index of the last applied entry",
-                status.applied_index,
-            ),
-            (
-                "server_proposals_pending",
-                "Entries not yet committed",
-                status.last_index.saturating_sub(status.commit_index),
-            ),
-            (
-                "server_quota_backend_bytes",
-                "Memory quota, or the size of the data plus free disk space if that is less",
-                (store.bytes() + status.disk.free_bytes).min(quota.unwrap_or(u64::MAX)),
-            ),
-            (
-                "mvcc_db_total_size_in_bytes",
-                "Size of the data, including its history",
-                store.bytes(),
-            ),
-            (
-                "mvcc_db_total_size_in_use_in_bytes",
-                "Size of the data, including its history",
-                store.bytes(),
-            ),
-            ("debugging_mvcc_keys_total", "Number of keys", store.count()),
-            ("debugging_mvcc_current_revision", "Current revision", revision(store.revision())),
-            (
-                "debugging_mvcc_compact_revision",
-                "Revision of the last compaction",
-                revision(store.compacted()),
-            ),
-        ];
-        for (name, help, value) in gauges {
-            registry.register(
-                format!("etcd_{name}"),
-                help,
-                ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)),
-            );
-        }
+        register_raft(&mut registry, status);
+        register_store(&mut registry, status, store, quota);
+        self.register_watches_and_leases(&mut registry);
+        self.register_traffic(&mut registry);
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = encode(&mut text, &registry);
+        to_legacy_format(&text)
+    }
+
+    fn register_watches_and_leases(&self, registry: &mut Registry) {
         for (name, help, gauge) in [
             ("watcher", "Open watches, of all protocols", &self.watchers),
             ("slow_watcher", "etcd watches that are behind the store", &self.slow_watchers),
@@ -238,6 +189,9 @@ impl EtcdMetrics {
         ] {
             registry.register(format!("etcd_debugging_{name}"), help, counter.clone());
         }
+    }
+
+    fn register_traffic(&self, registry: &mut Registry) {
         let counters = [
             (
                 "etcd_server_proposals_failed",
@@ -282,9 +236,46 @@ impl EtcdMetrics {
             help,
             self.round_trips.0.clone(),
         );
-        let mut text = String::new();
-        // Writing to a string cannot fail.
-        let _ = encode(&mut text, &registry);
-        to_legacy_format(&text)
     }
+}
+
+fn register_gauges(registry: &mut Registry, prefix: &str, gauges: &[(&str, &str, u64)]) {
+    for (name, help, value) in gauges {
+        let gauge = ConstGauge::new(i64::try_from(*value).unwrap_or(i64::MAX));
+        registry.register(format!("{prefix}_{name}"), *help, gauge);
+    }
+}
+
+fn register_raft(registry: &mut Registry, status: &NodeStatus) {
+    let NodeStatus { server, role, leader, commit_index, applied_index, last_index, .. } = *status;
+    let is_learner = status.members.iter().any(|member| member.server == server && !member.votes);
+    let gauges = [
+        ("has_leader", "Whether this server knows the leader", leader.is_some().into()),
+        ("is_leader", "Whether this server is the leader", (role == Role::Leader).into()),
+        ("is_learner", "Whether this server is a learner", is_learner.into()),
+        ("proposals_committed_total", "Index of the last committed entry", commit_index),
+        ("proposals_applied_total", "Index of the last applied entry", applied_index),
+        ("proposals_pending", "Entries not yet committed", last_index.saturating_sub(commit_index)),
+    ];
+    register_gauges(registry, "etcd_server", &gauges);
+}
+
+fn register_store(registry: &mut Registry, status: &NodeStatus, store: &Store, quota: Option<u64>) {
+    let size_help = "Size of the data, including its history";
+    let gauges = [
+        (
+            "server_quota_backend_bytes",
+            "Memory quota, or the size of the data plus free disk space if that is less",
+            (store.bytes() + status.disk.free_bytes).min(quota.unwrap_or(u64::MAX)),
+        ),
+        ("mvcc_db_total_size_in_bytes", size_help, store.bytes()),
+        ("mvcc_db_total_size_in_use_in_bytes", size_help, store.bytes()),
+    ];
+    register_gauges(registry, "etcd", &gauges);
+    let gauges = [
+        ("keys_total", "Number of keys", store.count()),
+        ("current_revision", "Current revision", store.revision().unsigned_abs()),
+        ("compact_revision", "Revision of the last compaction", store.compacted().unsigned_abs()),
+    ];
+    register_gauges(registry, "etcd_debugging_mvcc", &gauges);
 }

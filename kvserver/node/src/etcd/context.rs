@@ -12,6 +12,7 @@ use kv_store::auth::Caller;
 use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -83,6 +84,8 @@ pub(crate) struct Shared {
     pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the calls that read the whole history.
     pub(crate) scans: Semaphore,
+    /// The size of the large requests that are being received.
+    pub(crate) upload_bytes: Rc<Cell<usize>>,
     pub(crate) is_stopping: watch::Sender<bool>,
 }
 

@@ -23,7 +23,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Responses up to this size do not wait for others on their connection.
 const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// How long a caller may leave a chunk unread while other reads wait for memory.
-const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the encoded length of a field with content of this length, and a number below 16.
 fn field_length(length: usize) -> usize {

@@ -1,13 +1,16 @@
 //! gRPC's messages in a body. Each has a prefix of five bytes: a compression flag and the length.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::RequestStream;
 use crate::etcd::status::{Code, Status};
+use crate::etcd::upload::{SMALL_REQUEST_BYTES, Upload, receive};
 use bytes::{Buf, Bytes, BytesMut};
 use flate2::read::MultiGzDecoder;
 use h2::RecvStream;
 use http::HeaderName;
 use http::request::Parts;
 use kv_cluster::json::MAX_FIELDS;
+use kv_cluster::protocol::NodeError;
 use kv_store::CommandError;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -21,17 +24,26 @@ const MAX_MESSAGE_BYTES: usize = 2 << 20;
 const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 
 /// The messages from a caller.
-pub(super) struct Body {
+pub(super) struct Body<'a> {
+    ctx: &'a ServerContext,
     stream: RecvStream,
     buffer: BytesMut,
+    upload: Option<Upload<'a>>,
+    /// What remains of a refused message. It is read first, because h2 closes a connection that
+    /// sends much data on streams that have ended.
+    refused_bytes: usize,
     /// Whether messages may be compressed.
     is_gzip: bool,
     is_txn: bool,
 }
 
-impl Body {
+impl<'a> Body<'a> {
     /// Returns an error if the headers name an unsupported compression.
-    pub(super) fn new(head: &Parts, stream: RecvStream) -> Result<Body, Status> {
+    pub(super) fn new(
+        ctx: &'a ServerContext,
+        head: &Parts,
+        stream: RecvStream,
+    ) -> Result<Self, Status> {
         let is_gzip = match head.headers.get(ENCODING) {
             Some(name) if name == "gzip" => true,
             Some(name) if name != "identity" => {
@@ -42,7 +54,8 @@ impl Body {
             _ => false,
         };
         let is_txn = head.uri.path().ends_with("/Txn");
-        Ok(Body { stream, buffer: BytesMut::new(), is_gzip, is_txn })
+        let buffer = BytesMut::new();
+        Ok(Body { ctx, stream, buffer, upload: None, refused_bytes: 0, is_gzip, is_txn })
     }
 
     /// Returns the next message if it has been fully received.
@@ -59,10 +72,18 @@ impl Body {
             );
             return Err(Status::new(Code::ResourceExhausted, message));
         }
-        if rest.len() < length {
+        if let missing_bytes @ 1.. = length.saturating_sub(rest.len()) {
+            if length > SMALL_REQUEST_BYTES && self.upload.is_none() {
+                self.upload = self.ctx.admit_upload(length);
+                match self.upload {
+                    Some(_) => self.buffer.reserve(missing_bytes),
+                    None => (self.buffer, self.refused_bytes) = (BytesMut::new(), missing_bytes),
+                }
+            }
             return Ok(None);
         }
 
+        self.upload = None;
         self.buffer.advance(PREFIX_BYTES);
         let message = self.buffer.split_to(length).freeze();
         match flag {
@@ -116,7 +137,7 @@ fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     Ok(message.into())
 }
 
-impl RequestStream for Body {
+impl RequestStream for Body<'_> {
     async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
         loop {
             if let Some(message) = self.take_message()? {
@@ -130,9 +151,9 @@ impl RequestStream for Body {
                 });
             }
 
-            let chunk = match self.stream.data().await {
+            let chunk = match receive(self.upload.as_ref(), self.stream.data()).await? {
                 Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
-                None if self.buffer.is_empty() => return Ok(None),
+                None if self.buffer.is_empty() && self.refused_bytes == 0 => return Ok(None),
                 None => return Err(malformed_error("the request ends in the middle of a message")),
             };
             self.stream
@@ -140,7 +161,11 @@ impl RequestStream for Body {
                 .release_capacity(chunk.len())
                 .map_err(|_| Status::disconnected())?;
 
-            if self.buffer.is_empty() {
+            if self.refused_bytes > chunk.len() {
+                self.refused_bytes -= chunk.len();
+            } else if self.refused_bytes > 0 {
+                return Err(NodeError::Busy.into());
+            } else if self.buffer.is_empty() {
                 // Usually a message arrives in one piece and need not be copied.
                 self.buffer = chunk.into();
             } else {

@@ -8,7 +8,8 @@ use crate::etcd::json;
 use crate::etcd::maintenance::{CLUSTER_VERSION, VERSION};
 use crate::etcd::methods::{self, Call};
 use crate::etcd::status::{Code, Status};
-use bytes::{Buf, Bytes};
+use crate::etcd::upload::{SMALL_REQUEST_BYTES, receive};
+use bytes::{Buf, BufMut, Bytes};
 use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -18,6 +19,7 @@ use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kv_cluster::json::check_size;
+use kv_cluster::protocol::NodeError;
 use kv_http::metrics::Format;
 use kv_store::Requirement;
 use prost::Message;
@@ -141,14 +143,33 @@ where
         Ok(timeout) => timeout,
         Err(error) => return error_response(&Status::invalid(error.text)),
     };
-    let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
-        Ok(body) => body.to_bytes(),
-        Err(error) => {
-            return error_response(&Status::invalid(format!("cannot read the body: {error}")));
-        }
-    };
+    match read_body(&ctx, request.into_body()).await {
+        Ok(body) => respond(ctx, Call { method, needs_leader, timeout }, body).await,
+        Err(error) => error_response(&error),
+    }
+}
 
-    respond(ctx, Call { method, needs_leader, timeout }, body).await
+async fn read_body<B>(ctx: &ServerContext, body: B) -> Result<Bytes, Status>
+where
+    B: hyper::body::Body,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let mut body = pin!(Limited::new(body, MAX_BODY_BYTES));
+    let max_length = hyper::body::Body::size_hint(&*body).upper();
+    let max_length = max_length.map_or(MAX_BODY_BYTES, |length| length as usize);
+    let (mut buffer, mut upload) = (Some(Vec::new()), None);
+    while let Some(frame) = receive(upload.as_ref(), body.frame()).await? {
+        let frame =
+            frame.map_err(|error| Status::invalid(format!("cannot read the body: {error}")));
+        // A refused body is read to its end, or its sender might not see the response.
+        let (Ok(chunk), Some(bytes)) = (frame?.into_data(), &mut buffer) else { continue };
+        bytes.put(chunk);
+        if bytes.len() > SMALL_REQUEST_BYTES && upload.is_none() {
+            upload = ctx.admit_upload(max_length);
+            buffer = buffer.filter(|_| upload.is_some());
+        }
+    }
+    Ok(buffer.ok_or(NodeError::Busy)?.into())
 }
 
 /// Sends the responses as they are produced, one per line if the method streams. The first response

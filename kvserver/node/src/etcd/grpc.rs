@@ -123,7 +123,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
             timeout: methods::parse_timeout(&head.headers)?,
         };
-        methods::handle_call(&ctx, &call, Body::new(&head, body)?, &mut responses).await
+        methods::handle_call(&ctx, &call, Body::new(&ctx, &head, body)?, &mut responses).await
     };
     let result = result.await;
     // Sending fails if the caller has disconnected.

@@ -36,6 +36,7 @@ pub mod messages;
 mod methods;
 mod snapshot;
 mod status;
+mod upload;
 mod watch;
 
 pub(crate) use snapshot::KEEP_REVISION;
@@ -76,7 +77,8 @@ impl EtcdServer {
         let cluster = xxh3_64(cluster.as_bytes());
         let methods = methods::metrics(&metrics.etcd);
         let scans = Semaphore::new(MAX_SCANS);
-        EtcdServer(Rc::new(Shared { methods, cluster, me, scans, is_stopping: Sender::new(false) }))
+        let (upload_bytes, is_stopping) = (Rc::default(), Sender::new(false));
+        EtcdServer(Rc::new(Shared { methods, cluster, me, scans, upload_bytes, is_stopping }))
     }
 
     /// Makes every connection end once its unary calls have been answered. Streams end with an

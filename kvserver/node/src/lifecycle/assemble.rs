@@ -311,7 +311,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
 async fn clean_up_request_state(router: Rc<Router>, admission: Rc<Admission>) {
     loop {
         if router.engine.raft().has_joined() {
-            router.disk_copy.clear();
+            router.disk_copy.clear().await;
         }
         router.backups.remove_abandoned();
         let members = router.engine.raft().members();

@@ -63,14 +63,14 @@ impl Pacer {
         let _ = turn.await;
     }
 
-    /// Like `turn`, for a caller that has collected `count` pairs or events. If that is a large
+    /// Like `turn`, for a caller that collects pairs or events. If they will be a large
     /// result, it also waits for memory, and keeps `permit` until the result is complete.
     pub(crate) async fn collect<'a>(
         &'a self,
-        count: usize,
+        is_large: bool,
         permit: &mut Option<SemaphorePermit<'a>>,
     ) {
-        if count >= LARGE_RESULT && permit.is_none() {
+        if is_large && permit.is_none() {
             *permit = self.collectors.acquire().await.ok();
             while self.is_full() {
                 self.host.sleep_until(self.host.now() + Duration::from_millis(20)).await;

@@ -9,6 +9,7 @@ use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine,
 use kv_store::auth::{Auth, Secret};
 use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
 use labrpc::encode;
+use postcard::experimental::serialized_size;
 use raft::core::Snap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -112,24 +113,29 @@ impl Part {
     ///
     /// # Errors
     /// Returns an error if writing to `out` fails.
-    pub fn write(&self, out: &mut (impl Write + ?Sized)) -> io::Result<()> {
-        let Some(content) = &self.0 else { return Ok(()) };
-        if matches!(content, Content::Head(..)) {
-            out.write_all(MAGIC)?;
-        }
-        let length = postcard::experimental::serialized_size(content).map_err(io::Error::other)?;
-        out.write_all(&(length as u64).to_le_bytes())?;
-        let Content::Keys(keys) = content else { return out.write_all(&encode(content)) };
-
+    pub fn write(self, out: &mut (impl Write + ?Sized)) -> io::Result<()> {
         let mut out = BufWriter::with_capacity(PART_BYTES, out);
-        out.write_all(&encode(&(KEYS_TAG, keys.len())))?;
-        for KeyHistory { key, versions } in keys {
-            out.write_all(&encode(&(key, versions.len())))?;
-            for version in versions {
-                out.write_all(&encode(version))?;
-            }
-        }
+        self.into_pieces().try_for_each(|piece| out.write_all(&piece))?;
         out.flush()
+    }
+
+    /// Encodes this part on demand. No piece has more than one version of a key.
+    pub(crate) fn into_pieces(self) -> Box<dyn Iterator<Item = Vec<u8>>> {
+        let Some(content) = self.0 else { return Box::new(std::iter::empty()) };
+        let magic = if matches!(content, Content::Head(..)) { &MAGIC[..] } else { &[] };
+        let length = serialized_size(&content).expect("all parts can be encoded") as u64;
+        let header = [magic, &length.to_le_bytes()].concat();
+        let Content::Keys(keys) = content else {
+            return Box::new([header, encode(&content)].into_iter());
+        };
+
+        let start = [header, encode(&(KEYS_TAG, keys.len()))];
+        Box::new(start.into_iter().chain(keys.into_iter().flat_map(
+            |KeyHistory { key, versions }| {
+                let start = [encode(&(key, versions.len()))];
+                start.into_iter().chain(versions.into_iter().map(|version| encode(&version)))
+            },
+        )))
     }
 }
 
@@ -266,4 +272,18 @@ impl Machine for StoreMachine {
     fn restore(log: &mut Log<StoreMachine>, snap: &Snap) {
         *log = load(&snap.data[..]).expect("snapshots from other servers are valid");
     }
+}
+
+#[test]
+fn a_long_history_of_one_key_is_encoded_in_small_pieces() {
+    let mut log = Log::<StoreMachine>::default();
+    let put = raftlab_types::KvCall::Put { key: "hot".to_owned(), value: "x".repeat(1_000) };
+    for _ in 0..2_000 {
+        log.machine.execute_entry(1, Entry::Call(put.clone()));
+    }
+    let mut parts = SnapshotParts::begin(&mut log);
+    let parts = std::iter::from_fn(|| parts.next(&log.machine).expect("the store is the same"));
+    let pieces: Vec<_> = parts.flat_map(Part::into_pieces).collect();
+    assert!(pieces.iter().all(|piece| piece.len() < 1_100));
+    assert_eq!(load(&pieces.concat()[..]).expect("it is valid").machine.store.revision(), 2_001);
 }

@@ -7,7 +7,7 @@
 use crate::replication::pacer::{FIRST_STEP, STEP};
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_store::auth::{Access, Caller};
-use kv_store::{CommandError, Event, EventScan, Hold, Keys, Requirement, Revision};
+use kv_store::{CommandError, Event, EventScan, Hold, Keys, Requirement, Revision, Store};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// Watches keys on one server. To resume on another server, create a watcher that starts at
@@ -91,8 +91,10 @@ impl Watcher {
             if let Some(events) = step {
                 return Ok(events);
             }
-            let count = paused.as_ref().map_or(0, |(scan, _)| scan.events.len());
-            Box::pin(replica.pacer.collect(count, &mut permit)).await;
+            let is_large = paused.as_ref().is_some_and(|(scan, _)| {
+                replica.with_log(|log| will_be_large(scan, &log.machine.as_mut().store))
+            });
+            Box::pin(replica.pacer.collect(is_large, &mut permit)).await;
         }
     }
 
@@ -119,5 +121,26 @@ impl Watcher {
             self.notification = Some(receiver);
         }
         Ok(Some(scan.events))
+    }
+}
+
+/// Whether a batch is likely to be large. All watchers of a large revision read it at the same time,
+/// so they must wait for memory before they have collected much of it.
+fn will_be_large(scan: &EventScan, store: &Store) -> bool {
+    let count = scan.events.len();
+    count >= FIRST_STEP && count + scan.remaining_changes(store) > STEP + FIRST_STEP
+}
+
+#[test]
+fn a_large_revision_is_recognized_after_the_first_step() {
+    for (count, is_large) in [(500, false), (2_000, true)] {
+        let pairs = (0..count).map(|key| (format!("{key:04}").as_str().into(), "v".into()));
+        let mut store = Store::from_pairs(pairs, 2);
+        let delete = kv_store::Delete { keys: Keys::all(), previous: false };
+        let answer = store.execute(&kv_store::Command::Do(kv_store::Operation::Delete(delete)));
+        let from = answer.expect("it is valid").revision;
+        let mut scan = store.scan_events(from, STEP).expect("it is available");
+        assert!(!scan.step(&store, &Keys::all(), FIRST_STEP));
+        assert_eq!(will_be_large(&scan, &store), is_large);
     }
 }

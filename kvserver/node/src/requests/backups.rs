@@ -22,10 +22,22 @@ struct Backup {
     revision: Revision,
     /// The number of parts sent.
     parts_sent: u64,
-    /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a
-    /// part.
+    /// What has not been encoded yet of the snapshot's current part, which can be as large as the
+    /// history.
+    pieces: Box<dyn Iterator<Item = Vec<u8>>>,
+    /// Encoded data that has not been sent yet.
     unsent_bytes: Vec<u8>,
     last_request: Instant,
+}
+
+impl Backup {
+    fn encode_pieces(&mut self) {
+        while self.unsent_bytes.len() < MAX_PART_BYTES
+            && let Some(piece) = self.pieces.next()
+        {
+            self.unsent_bytes.extend(piece);
+        }
+    }
 }
 
 /// The backups in progress.
@@ -49,6 +61,7 @@ impl Backups {
                 parts,
                 revision,
                 parts_sent: 0,
+                pieces: Box::new(std::iter::empty()),
                 unsent_bytes: Vec::new(),
                 last_request: Instant::now(),
             },
@@ -79,10 +92,12 @@ impl Backups {
             .ok_or_else(resume_error)?;
         (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
 
+        backup.encode_pieces();
         if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
                 Ok(Some(part)) => {
-                    part.write(&mut backup.unsent_bytes).expect("writing to memory does not fail")
+                    backup.pieces = part.into_pieces();
+                    backup.encode_pieces();
                 }
                 result => {
                     backups.remove(&id);

@@ -63,6 +63,11 @@ impl Capacity {
         entry.frees_space() || (is_metadata && !is_disk_full)
     }
 
+    /// Whether the memory can hold the data twice. A full store is slightly above its quota.
+    pub(crate) fn has_space_for_copy(&self, bytes: u64) -> bool {
+        bytes <= self.quota.saturating_add(2 * self.queue_bytes)
+    }
+
     /// Whether the log has grown faster than it is committed or covered by a snapshot.
     pub(crate) fn has_backlog(&self, commit_index: Index) -> bool {
         self.wal.bytes_after(commit_index) > self.queue_bytes

@@ -11,10 +11,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 use tarpc::client::RpcError;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// The delay between attempts to find a leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// How long after its start a server expects a leader, which saves loading its data a second time.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where a read is served.
 enum ReadTarget {
@@ -106,18 +108,31 @@ impl Router {
         &self,
         consistency: Consistency,
     ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
-        let Router { engine, disk_copy, .. } = self;
+        let Router { host, engine, disk_copy, .. } = self;
         let raft = engine.raft();
-        if consistency != Consistency::Stale
-            || raft.state().leader_id.is_some()
-            || raft.has_joined()
-        {
+        if consistency != Consistency::Stale {
+            return Ok(None);
+        }
+        while !raft.has_joined() && host.now() < self.started_at + JOIN_TIMEOUT {
+            Box::pin(sleep(RETRY_DELAY)).await;
+        }
+        if raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
 
-        let disk_state = Box::pin(disk_copy.get(&engine.wal)).await;
-        let disk_state = disk_state
-            .map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
+        if !engine.capacity.has_space_for_copy(engine.data_bytes()) {
+            return Err(NodeError::Invalid(
+                "cannot read without a leader: the data is far above the memory quota, and would \
+                 have to be loaded twice. Start the other servers, or raise storage.memory-quota"
+                    .to_owned(),
+            ));
+        }
+        let disk_state = match Box::pin(disk_copy.get(&engine.wal)).await {
+            Ok(disk_state) => disk_state,
+            // The leader's entries have changed the files.
+            Err(_) if raft.state().leader_id.is_some() => return Ok(None),
+            Err(error) => return Err(NodeError::Invalid(format!("cannot read the disk: {error}"))),
+        };
 
         // The caller was authorized by the users in memory, so that is all it may see if the disk
         // has others.

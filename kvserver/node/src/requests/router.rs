@@ -25,6 +25,8 @@ pub(crate) struct Router {
     pub(crate) disk_copy: DiskCopy,
     pub(crate) backups: Backups,
     pub(super) peers: Rc<Peers>,
+    /// When this server started, on the host's clock.
+    pub(super) started_at: Duration,
     /// How many kinds of commands each server can decode.
     pub(super) known_commands: RefCell<BTreeMap<Server, u32>>,
     /// The last term in which a majority confirmed this server as the leader.
@@ -35,6 +37,7 @@ impl Router {
     pub(crate) fn new(host: Rc<dyn Host>, engine: Engine, peers: Rc<Peers>) -> Router {
         Router {
             client_ids: ClientIds::new(peers.me, &*host),
+            started_at: host.now(),
             host,
             engine,
             disk_copy: DiskCopy::default(),

@@ -2,7 +2,7 @@
 //! revisions.
 
 use crate::peers::connections::StoreConnections;
-use crate::replication::pacer::{FIRST_STEP, STEP};
+use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
 use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
 use crate::requests::capacity::Capacity;
 use crate::requests::node_machine::NodeMachine;
@@ -74,11 +74,15 @@ fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
 }
 
 /// A waiting request's share of a counter. Dropping it frees the share.
-struct RequestSlot(Rc<Cell<usize>>, usize);
+pub(crate) struct RequestSlot(Rc<Cell<usize>>, usize);
 
 impl RequestSlot {
     /// Returns `None` if the counter has reached its limit.
-    fn reserve(counter: &Rc<Cell<usize>>, share: usize, limit: usize) -> Option<RequestSlot> {
+    pub(crate) fn reserve(
+        counter: &Rc<Cell<usize>>,
+        share: usize,
+        limit: usize,
+    ) -> Option<RequestSlot> {
         (counter.get() < limit).then(|| {
             counter.set(counter.get() + share);
             RequestSlot(counter.clone(), share)
@@ -373,7 +377,7 @@ impl StoreServer {
             }
             let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
             let hold = hold.get_or_insert_with(take_hold);
-            self.replica.pacer.collect(scan.pair_count(), &mut permit).await;
+            self.replica.pacer.collect(scan.pair_count() >= LARGE_RESULT, &mut permit).await;
             if !self.with_store(|store| store.has_hold(hold)) {
                 // The leader's snapshot has replaced the store. Clients retry after this error.
                 return Err(protocol::NodeError::Busy);

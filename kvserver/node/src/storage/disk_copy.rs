@@ -5,37 +5,56 @@
 //! lost, there will be no leader, but the last copy of the keys must remain readable.
 
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, Shared};
+use labrpc::system::run_blocking;
 use raft::core::Index;
-use raft_wal::Wal;
+use raft_wal::{DiskReader, Snapshots, Wal};
 use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-/// The state machine loaded from disk, cached on first use.
+type LoadResult = Result<Rc<(DiskMachine, Index)>, Rc<io::Error>>;
+
+/// The state machine loaded from disk. All reads share one copy, even while it is being loaded.
 #[derive(Default)]
-pub(crate) struct DiskCopy(RefCell<Option<Rc<(DiskMachine, Index)>>>);
+pub(crate) struct DiskCopy(RefCell<Option<Shared<LocalBoxFuture<'static, LoadResult>>>>);
 
 impl DiskCopy {
     /// Reads the disk on the first call. The result remains valid, because nothing is added while
     /// there is no leader.
-    pub(crate) async fn get(&self, wal: &Wal) -> io::Result<Rc<(DiskMachine, Index)>> {
-        if let Some(cached) = &*self.0.borrow() {
-            return Ok(cached.clone());
-        }
-        let disk = wal.reader();
-        let snapshots = wal.snapshots();
-        let read = labrpc::system::run_blocking(move || -> io::Result<_> {
-            let saved = disk.read().map_err(io::Error::other)?;
-            let index = saved.log.last_index();
-            Ok((rebuild_machine(&saved, index, &snapshots)?, index))
-        });
-        let read = Rc::new(read.await??);
-        self.0.replace(Some(read.clone()));
-        Ok(read)
+    pub(crate) async fn get(&self, wal: &Wal) -> LoadResult {
+        let start = || {
+            let (disk, snapshots) = (wal.reader(), wal.snapshots());
+            let copy = run_blocking(move || load(&disk, &snapshots));
+            async { Ok(Rc::new(copy.await??)) }.boxed_local().shared()
+        };
+        let loading = self.0.borrow_mut().get_or_insert_with(start).clone();
+        loading.await.inspect_err(|_| drop(self.0.take()))
     }
 
-    /// Drops the copy. Once there is a leader, the live state machine has all the data.
-    pub(crate) fn clear(&self) {
-        self.0.take();
+    /// Drops the copy on another thread. Once there is a leader, the live state machine has all the
+    /// data.
+    pub(crate) async fn clear(&self) {
+        if let Some(Ok(copy)) = self.0.take().and_then(FutureExt::now_or_never)
+            && let Some(copy) = Rc::into_inner(copy)
+        {
+            // Fails only during shutdown.
+            let _ = run_blocking(move || drop(copy)).await;
+        }
     }
+}
+
+fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<(DiskMachine, Index)> {
+    let (saved, entries, committed) = disk.read_lazily().map_err(io::Error::other)?;
+    let mut applied = saved.log.base().0;
+    let mut machine = rebuild_machine(&saved, applied, snapshots)?;
+    let read = entries.read(|index, entry| {
+        if index <= committed {
+            machine.replay(index, &entry);
+            applied = index;
+        }
+    });
+    read.map_err(io::Error::other)?;
+    Ok((machine, applied))
 }

@@ -3,11 +3,13 @@
 
 use kv_http::{Forwarder, HttpServer, Limits};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
-use kv_testing::{Cluster, TIMEOUT};
+use kv_testing::{Cluster, TIMEOUT, block_on};
+use raftlab_types::KvCall;
 use std::fs::File;
 use std::io::BufReader;
 use std::net::TcpListener;
 use std::path::Path;
+use std::time::Duration;
 use tarpc::client::stub::Stub;
 use tracecheck::linear::{self, Budget, Verdict};
 
@@ -67,4 +69,24 @@ fn native_protocol_and_http_are_supported() {
     );
     let error = error.expect_err("the server is unavailable").to_string();
     assert!(error.starts_with(&format!("cannot connect to {unused_address}: ")), "{error}");
+}
+
+#[test]
+fn a_full_store_is_reported_as_such() {
+    let cluster = Cluster::start_with(1, |settings| settings.memory_quota = Some(50_000));
+    let (servers, timeout) = (vec![cluster.address(1).to_string()], Duration::from_millis(500));
+    let native = Native { servers, options: Default::default(), share: 2, timeout };
+    let work = Workload {
+        mix: "put=1".parse().expect("a mix"),
+        value_bytes: 10_000,
+        ..Workload::default()
+    };
+    let plan = Plan { clients: 2, length: Length::Operations(200), work, ..Plan::default() };
+    let report = run(&native, &plan, |_| {}).expect("the server responds");
+    let mut errors = report.errors.iter();
+    assert!(errors.any(|(kind, count)| kind.contains("is full") && *count > 100), "{report}");
+
+    let put = KvCall::Put { key: "a".to_owned(), value: "b".to_owned() };
+    let refusal = block_on(async { cluster.client().write_once(&put, Default::default()).await });
+    assert!(refusal.is_err_and(|error| error.is_store_full()));
 }

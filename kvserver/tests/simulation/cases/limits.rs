@@ -2,16 +2,22 @@
 
 use super::{Servers, wait_until};
 use futures::future::join_all;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{Consistency, NodeError};
+use kv_node::etcd::messages::{PutRequest, PutResponse};
 use kv_store::{Command, Delete, Keys, Operation};
+use kv_testing::etcd::encode_frame;
 use kv_workload::put;
 use labrpc::context;
 use scenario::Scenario;
+use std::time::Duration;
+use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_store_above_the_quota_of_one_follower_can_be_repaired),
     case!(3, entries_leave_the_memory_long_before_the_next_snapshot),
     case!(1, waiting_writes_are_limited_in_bytes),
+    case!(1, unfinished_requests_are_limited_in_bytes),
+    case!(2, stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota),
 ];
 
 /// Returns the revision after the command.
@@ -50,7 +56,7 @@ async fn entries_leave_the_memory_long_before_the_next_snapshot(servers: &Server
     for _ in 0..30 {
         write(servers, "a", 10_000).await.expect("the write succeeds");
     }
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    sleep(Duration::from_secs(5)).await;
     assert_eq!(servers.status(1).await.snapshot_index, 0, "no snapshot is due");
 
     // The leader no longer has the entries that s3 lacks, so it takes a snapshot after all.
@@ -64,4 +70,56 @@ async fn waiting_writes_are_limited_in_bytes(servers: &Servers) {
     let results = join_all((0..12).map(|_| write(servers, "a", 1 << 20))).await;
     assert!(results.contains(&Err(NodeError::Busy)), "{results:?}");
     write(servers, "a", 1 << 20).await.expect("the queue is empty again");
+}
+
+async fn unfinished_requests_are_limited_in_bytes(servers: &Servers) {
+    const PUT: &str = "etcdserverpb.KV/Put";
+    servers.start_all(|settings| settings.memory_quota = Some(32 << 20)).await;
+    write(servers, "a", 1).await.expect("the write succeeds");
+    let put =
+        |size| PutRequest { key: "a".into(), value: vec![0; size].into(), ..Default::default() };
+    let (stalled_client, client) = (servers.etcd(1).await, servers.etcd(1).await);
+    let mut stalled_calls = Vec::new();
+    for _ in 0..4 {
+        let mut call = stalled_client.open(PUT).await;
+        call.send_part(encode_frame(&put(1 << 20)).slice(..100));
+        stalled_calls.push(call);
+    }
+    sleep(Duration::from_millis(100)).await;
+
+    let call = async |size| client.call::<PutResponse>(PUT, &put(size)).await.map(drop);
+    let json = serde_json::json!({"key": "YQ==", "value": "A".repeat(100_000)});
+    let busy = Err((8, "etcdserver: too many requests".to_owned()));
+    assert_eq!(call(100_000).await, busy);
+    assert_eq!(servers.json(1, "kv/put", &json).await.map(drop), busy);
+    assert_eq!(call(50_000).await, Ok(()));
+    sleep(Duration::from_secs(4)).await;
+    assert_eq!(call(100_000).await, Ok(()), "a stalled call has lost its memory");
+    servers.json(1, "kv/put", &json).await.expect("there is memory again");
+}
+
+async fn stale_reads_load_a_copy_only_without_a_leader_and_within_the_quota(servers: &Servers) {
+    // The judge does not expect a server to apply its log at startup.
+    servers.disable_judge();
+    servers.start().await;
+    for key in 0..9 {
+        write(servers, &key.to_string(), 1 << 20).await.expect("there is no quota");
+    }
+    // The disk learns with the next write that an entry is committed.
+    for key in ["last", "other"] {
+        write(servers, key, 1).await.expect("there is no quota");
+    }
+    servers.stop_all().await;
+    let read = async || servers.read(1, "last", Consistency::Stale).await;
+    let small_quota = |settings: &mut kv_node::Settings| {
+        (settings.memory_quota, settings.trailing_entries) = (Some(1), 2)
+    };
+    servers.restart(1, small_quota).await;
+    super::servers::assert_fails_with(read().await, "far above the memory quota");
+    servers.reboot(1, |_| {}).await;
+    assert_eq!(join_all([read(), read()]).await, [Ok("x".to_owned()), Ok("x".to_owned())]);
+
+    servers.reboot(1, small_quota).await;
+    let (value, ()) = futures::join!(read(), servers.restart(2, |_| {}));
+    assert_eq!(value.as_deref(), Ok("x"), "the read waits for the election");
 }

@@ -1,9 +1,10 @@
 //! Presents the store's history as etcd stores it: as a snapshot, or as a hash.
 
-use super::bolt::{Bucket, Value, Writer};
+use super::bolt::{Bucket, Writer};
 use super::users;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair;
+use crate::etcd::encoded::off_thread;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
@@ -18,10 +19,14 @@ use tokio::sync::SemaphorePermit;
 /// The size of the parts in which the history is read and sent.
 const PART_BYTES: usize = 1 << 18;
 
+/// A version of a key.
+type Change = (kv_store::Bytes, Version);
+
 /// Every version that has not been compacted. Keys and values are shared with the store.
 pub(crate) struct History {
     pub(crate) head: Head,
-    keys: Vec<KeyHistory>,
+    /// By key, and then oldest first.
+    changes: Vec<Change>,
     auth: Option<Auth>,
 }
 
@@ -31,90 +36,90 @@ fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
     [&revision.to_be_bytes()[..], b"_", &u64::from(order).to_be_bytes(), suffix].concat()
 }
 
-impl History {
-    /// Returns the changes in the order in which they were made. `select` receives the versions of
-    /// each key.
-    fn changes(&self, select: impl Fn(&[Version]) -> Vec<&Version>) -> Bucket {
-        let mut changes = Bucket::new();
-        for KeyHistory { key, versions } in &self.keys {
-            changes.extend(select(versions).into_iter().map(|version| {
-                let make_tombstone =
-                    || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
-                let key_value = version.pair(key).map_or_else(make_tombstone, pair);
-                (
-                    revision_key(version.modified, version.order, version.value.is_none()),
-                    Value::Pair(key_value),
-                )
-            }));
-        }
-        changes.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        changes
-    }
+/// Returns the position of a change in the history.
+fn position((_, version): &Change) -> (Revision, u32) {
+    (version.modified, version.order)
+}
 
+/// Returns the key and the value with which etcd stores a change.
+fn encode_change((key, version): &Change) -> (Vec<u8>, Vec<u8>) {
+    let make_tombstone = || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
+    let value = version.pair(key).map_or_else(make_tombstone, pair).encode_to_vec();
+    (revision_key(version.modified, version.order, version.value.is_none()), value)
+}
+
+impl History {
     /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it
     /// covers only the ones that are still current at that revision, unless no key exists then.
-    pub(crate) fn hash(&self, revision: Revision) -> u32 {
-        let count_visible =
-            |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
+    pub(crate) fn hash(mut self, revision: Revision) -> u32 {
+        self.changes.retain(|(_, version)| version.modified <= revision);
+        let keys = || self.changes.chunk_by(|(a, _), (b, _)| a == b);
+        let is_put = |(_, version): &Change| version.value.is_some();
         // etcd overlooks a key that this very revision has deleted and put again.
-        let exists = |key: &KeyHistory| {
-            let versions = &key.versions[..count_visible(&key.versions)];
-            versions.last().is_some_and(|last| last.value.is_some())
-                && !versions
-                    .iter()
-                    .any(|version| version.modified == revision && version.value.is_none())
+        let exists = |changes: &[Change]| {
+            changes.last().is_some_and(is_put)
+                && changes.iter().all(|change| change.1.modified < revision || is_put(change))
         };
 
-        let compacted = self.head.compacted;
-        let is_empty = !self.keys.iter().any(exists);
-        let changes = self.changes(|versions| {
-            let versions = &versions[..count_visible(versions)];
-            let (old, new) = versions
-                .split_at(versions.partition_point(|version| version.modified <= compacted));
-            let current =
-                old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
-            current.into_iter().chain(new).collect()
-        });
+        let is_empty = !keys().any(exists);
+        let mut hashed = Vec::new();
+        for changes in keys() {
+            let is_old = |(_, version): &Change| version.modified <= self.head.compacted;
+            let (old, new) = changes.split_at(changes.partition_point(is_old));
+            hashed.extend(old.last().filter(|last| is_put(last) && (new.is_empty() || is_empty)));
+            hashed.extend(new);
+        }
+        hashed.sort_unstable_by_key(|change| position(change));
 
-        changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
-            value.append_to(&mut bytes);
-            crc32c::crc32c_append(hash, &bytes)
+        hashed.into_iter().map(encode_change).fold(crc32c::crc32c(b"key"), |hash, (key, value)| {
+            crc32c::crc32c_append(crc32c::crc32c_append(hash, &key), &value)
         })
     }
 
     fn into_database(self) -> Writer {
-        let Head { revision, compacted, gaps, leases } = &self.head;
-        let mut changes = self.changes(|versions| versions.iter().collect());
+        let History { head: Head { revision, compacted, gaps, leases }, mut changes, auth } = self;
+        changes.sort_unstable_by_key(position);
         // After a restore, the current revision has no change. `etcdutl` marks such a revision in
         // the same way.
-        let marker = revision_key(*revision, 0, false);
-        if *revision > (*compacted).max(1) && changes.last().is_none_or(|(last, _)| *last < marker)
-        {
-            changes.push((marker, Value::Raw(Vec::new())));
-        }
+        let has_marker = revision > compacted.max(1)
+            && changes.last().is_none_or(|(_, last)| last.modified < revision);
+        let marker = move || (revision_key(revision, 0, false), Vec::new());
+        let changes = Bucket {
+            len: changes.len() + usize::from(has_marker),
+            entry: Box::new(move |index| changes.get(index).map_or_else(marker, encode_change)),
+        };
 
         let encode_lease = |(id, ttl): &(i64, i64)| {
-            (id.to_be_bytes().to_vec(), Value::Raw(Lease { ID: *id, TTL: *ttl }.encode_to_vec()))
+            (id.to_be_bytes().to_vec(), Lease { ID: *id, TTL: *ttl }.encode_to_vec())
         };
-        let mut leases: Bucket = leases.iter().map(encode_lease).collect();
-        leases.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+        let mut leases: Vec<_> = leases.iter().map(encode_lease).collect();
+        leases.sort_unstable();
+        let leases = leases.into_iter().collect();
 
         // etcd has no gaps in its history, so it must compact everything up to the last one when it
         // starts.
         let gap_ends =
             gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
         let meta = [
-            ("finishedCompactRev", *compacted),
-            ("scheduledCompactRev", gap_ends.fold(*compacted, Revision::max)),
+            ("finishedCompactRev", compacted),
+            ("scheduledCompactRev", gap_ends.fold(compacted, Revision::max)),
         ]
         .into_iter()
         .filter(|(_, revision)| *revision > 0)
-        .map(|(name, revision)| (name.into(), Value::Raw(revision_key(revision, 0, false))));
+        .map(|(name, revision)| (name.into(), revision_key(revision, 0, false)));
 
-        let mut buckets = self.auth.as_ref().map(users::buckets).unwrap_or_default();
+        let mut buckets = auth.as_ref().map(users::buckets).unwrap_or_default();
         buckets.extend([("key", changes), ("lease", leases), ("meta", meta.collect())]);
         Writer::new(buckets)
     }
+}
+
+/// Appends the versions of these keys to `changes`.
+fn flatten(keys: Vec<KeyHistory>, mut changes: Vec<Change>) -> Vec<Change> {
+    for KeyHistory { key, versions } in keys {
+        changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
+    }
+    changes
 }
 
 impl ServerContext {
@@ -125,15 +130,16 @@ impl ServerContext {
         self.authorize(Requirement::Root).await?;
 
         let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
-        let mut keys = Vec::new();
+        let mut changes = Vec::new();
         loop {
             match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
-                Next::Part(part) => keys.extend(part),
-                Next::Pending => {}
+                // One key can have millions of versions.
+                Next::Part(part) => changes = off_thread(move || flatten(part, changes)).await?,
+                Next::Pending => tokio::task::yield_now().await,
                 Next::End => {
                     return Ok((
                         permit,
-                        History { head: snapshot.head, keys, auth: snapshot.auth },
+                        History { head: snapshot.head, changes, auth: snapshot.auth },
                     ));
                 }
                 Next::Replaced => {
@@ -143,7 +149,6 @@ impl ServerContext {
                     ));
                 }
             }
-            tokio::task::yield_now().await;
         }
     }
 

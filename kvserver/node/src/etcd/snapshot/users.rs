@@ -1,6 +1,6 @@
 //! Users and roles in etcd's snapshots.
 
-use super::bolt::{Bucket, Database, Value};
+use super::bolt::{Bucket, Database};
 use crate::etcd::convert::{permission, permission_message};
 use crate::etcd::messages::{Role, User, UserAddOptions};
 use bytes::Bytes;
@@ -22,7 +22,7 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
             name: name.clone(),
             keyPermission: permissions.iter().map(permission_message).collect(),
         };
-        (name.clone().into_bytes(), Value::Raw(role.encode_to_vec()))
+        (name.clone().into_bytes(), role.encode_to_vec())
     };
 
     let user = |(name, user): (&String, &auth::User)| {
@@ -36,14 +36,11 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
             roles: user.roles.iter().cloned().collect(),
             options: Some(UserAddOptions { no_password: user.password.is_none() }),
         };
-        (name.clone().into_bytes(), Value::Raw(record.encode_to_vec()))
+        (name.clone().into_bytes(), record.encode_to_vec())
     };
 
     vec![
-        (
-            "auth",
-            state.into_iter().map(|(name, value)| (name.to_vec(), Value::Raw(value))).collect(),
-        ),
+        ("auth", state.into_iter().map(|(name, value)| (name.to_vec(), value)).collect()),
         ("authRoles", auth.roles.iter().map(role).collect()),
         ("authUsers", auth.users.iter().map(user).collect()),
     ]

@@ -12,4 +12,4 @@ mod tests;
 mod write;
 
 pub(super) use read::{Database, has_magic};
-pub(super) use write::{Bucket, Value, Writer};
+pub(super) use write::{Bucket, Writer};

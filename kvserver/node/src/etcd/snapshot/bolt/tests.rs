@@ -1,7 +1,7 @@
 //! Writes random databases and reads them back. `kvserver/tests/etcd` checks both directions
 //! against etcd.
 
-use super::{Database, Value, Writer};
+use super::{Database, Writer};
 use fastrand::Rng;
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -15,10 +15,8 @@ fn random_entries(rng: &mut Rng, count: u32) -> Entries {
 }
 
 fn write(buckets: &[(&'static str, Entries)]) -> Vec<u8> {
-    let raw = |entries: &Entries| {
-        entries.iter().map(|(key, value)| (key.clone(), Value::Raw(value.clone()))).collect()
-    };
-    let writer = Writer::new(buckets.iter().map(|(name, entries)| (*name, raw(entries))).collect());
+    let to_bucket = |(name, entries): (_, Entries)| (name, entries.into_iter().collect());
+    let writer = Writer::new(buckets.iter().cloned().map(to_bucket).collect());
     let size = writer.size();
     let file = writer.into_chunks().collect::<Vec<_>>().concat();
     assert_eq!(file.len() as u64, size);

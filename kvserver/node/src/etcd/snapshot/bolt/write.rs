@@ -1,9 +1,6 @@
-//! Writes a bbolt database in one pass. The pages are laid out first, from the sizes alone, so that
-//! the values need not be copied.
+//! Writes a bbolt database in one pass. The pages are laid out first, and encoded one at a time.
 
 use super::layout::*;
-use crate::etcd::messages::KeyValue;
-use prost::Message;
 use std::ops::Range;
 
 const PAGE_SIZE: usize = 4096;
@@ -12,30 +9,27 @@ const FIRST_TREE_PAGE: u64 = 3;
 /// The maximum number of children of a branch. They fit one page, because keys are short.
 const MAX_CHILDREN: usize = 100;
 
-pub(crate) enum Value {
-    Raw(Vec<u8>),
-    /// Encoded only when it is written.
-    Pair(KeyValue),
+/// A key and its value.
+type Entry = (Vec<u8>, Vec<u8>);
+
+/// The entries of a bucket, in key order. They are encoded on demand, to save memory.
+pub(crate) struct Bucket {
+    pub(crate) len: usize,
+    pub(crate) entry: Box<dyn Fn(usize) -> Entry + Send>,
 }
 
-impl Value {
-    fn len(&self) -> usize {
-        match self {
-            Value::Raw(bytes) => bytes.len(),
-            Value::Pair(pair) => pair.encoded_len(),
-        }
-    }
-
-    pub(crate) fn append_to(&self, out: &mut Vec<u8>) {
-        match self {
-            Value::Raw(bytes) => out.extend_from_slice(bytes),
-            Value::Pair(pair) => pair.encode(out).expect("the buffer grows as needed"),
-        }
+impl Bucket {
+    fn get(&self, index: usize) -> Option<Entry> {
+        (index < self.len).then(|| (self.entry)(index))
     }
 }
 
-/// The entries of a bucket, in key order.
-pub(crate) type Bucket = Vec<(Vec<u8>, Value)>;
+impl FromIterator<Entry> for Bucket {
+    fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Bucket {
+        let entries = Vec::from_iter(entries);
+        Bucket { len: entries.len(), entry: Box::new(move |index| entries[index].clone()) }
+    }
+}
 
 enum TreeNode {
     /// The position of a bucket, and a range of its entries.
@@ -59,7 +53,7 @@ impl Writer {
         let mut writer = Writer { buckets: Vec::new(), nodes: Vec::new(), root: 0 };
         let add_bucket = |(name, bucket): (&str, Bucket)| {
             let root = writer.add_tree(bucket);
-            (name.as_bytes().to_vec(), Value::Raw([root, 0].map(u64::to_le_bytes).concat()))
+            (name.as_bytes().to_vec(), [root, 0].map(u64::to_le_bytes).concat())
         };
         let headers = buckets.into_iter().map(add_bucket).collect();
         writer.root = writer.add_tree(headers);
@@ -83,11 +77,11 @@ impl Writer {
 
     /// Returns the tree's root page.
     fn add_tree(&mut self, bucket: Bucket) -> u64 {
-        let entry_size = |(key, value): &(Vec<u8>, Value)| ELEMENT_BYTES + key.len() + value.len();
+        let entry_size = |(key, value): Entry| ELEMENT_BYTES + key.len() + value.len();
         let mut level = Vec::new();
         let mut start = 0;
         // An empty bucket also has a leaf.
-        while start < bucket.len() || level.is_empty() {
+        while start < bucket.len || level.is_empty() {
             let mut end = start;
             let mut bytes = 0;
             while let Some(entry_bytes) = bucket.get(end).map(entry_size)
@@ -96,7 +90,7 @@ impl Writer {
                 (end, bytes) = (end + 1, bytes + entry_bytes);
             }
 
-            let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
+            let first_key = bucket.get(start).unwrap_or_default().0;
             level.push((
                 first_key,
                 self.add_node(TreeNode::Leaf(self.buckets.len(), start..end), bytes),
@@ -152,7 +146,8 @@ impl Writer {
             TreeNode::Leaf(bucket, range) => {
                 let flags = if bucket + 1 == self.buckets.len() { BUCKET_FLAG } else { 0 };
                 page = page_header(pages, LEAF_PAGE, range.len());
-                for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate()
+                for (index, (key, value)) in
+                    range.clone().map(&self.buckets[*bucket].entry).enumerate()
                 {
                     let element = [
                         flags,
@@ -162,7 +157,7 @@ impl Writer {
                     ];
                     page.extend(element.map(u32::to_le_bytes).as_flattened());
                     data.extend(key);
-                    value.append_to(&mut data);
+                    data.extend(value);
                 }
             }
             TreeNode::Branch(children) => {
