@@ -88,6 +88,11 @@ impl Store {
         self.keys.live.len as u64
     }
 
+    /// Returns the number of changes in memory, including compacted ones that are not yet freed.
+    pub fn change_count(&self) -> usize {
+        self.changes.list.len()
+    }
+
     /// Returns an estimate of the store's memory in bytes, in constant time. It includes compacted
     /// versions until they are [freed](Store::free_memory), so it can differ between servers.
     pub fn bytes(&self) -> u64 {

@@ -50,10 +50,15 @@ impl Capacity {
         }
     }
 
+    /// Whether the data has reached a quota that this server knows of.
+    pub(crate) fn is_reached(&self, bytes: u64) -> bool {
+        bytes >= self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota)
+    }
+
     /// Whether the leader has space for a command.
     pub(crate) fn admits(&self, command: &[u8], bytes: u64) -> bool {
         let is_disk_full = self.wal.space().low;
-        if !is_disk_full && bytes < self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota) {
+        if !is_disk_full && !self.is_reached(bytes) {
             return true;
         }
         self.report(bytes);

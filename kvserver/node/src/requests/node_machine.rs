@@ -133,6 +133,9 @@ impl NodeMachine {
             _ => None,
         };
 
+        if let Entry::Command(kv_store::Command::Compact(_)) = entry.request() {
+            self.meter.compaction.notify_one();
+        }
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
         let lease_count = self.store.store.lease_count();
         let answer = self.store.execute_entry(term, entry);

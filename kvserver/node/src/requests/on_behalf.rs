@@ -42,7 +42,11 @@ impl Router {
         if command.needs() > Command::KINDS_IN_FIRST_VERSION {
             Box::pin(self.check_supported(&command)).await?;
         }
-        let result = self.store()?.command(caller, command).await;
+        let (store, is_compaction) = (self.store()?, matches!(command, Command::Compact(_)));
+        let result = store.command(caller, command).await;
+        if is_compaction {
+            Box::pin(self.free_memory_if_full(store)).await;
+        }
         if let Err(NodeError::NoLeader | NodeError::Unknown) = result {
             self.engine.meter.metrics.etcd.proposals_failed.inc();
         }

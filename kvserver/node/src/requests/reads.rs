@@ -110,13 +110,14 @@ impl Router {
     ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
         let Router { host, engine, disk_copy, .. } = self;
         let raft = engine.raft();
+        let is_behind_disk = || raft.state().commit_index < engine.wal.committed_at_open();
         if consistency != Consistency::Stale {
             return Ok(None);
         }
-        while !raft.has_joined() && host.now() < self.started_at + JOIN_TIMEOUT {
+        while is_behind_disk() && host.now() < self.started_at + JOIN_TIMEOUT {
             Box::pin(sleep(RETRY_DELAY)).await;
         }
-        if raft.state().leader_id.is_some() || raft.has_joined() {
+        if !is_behind_disk() || raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
 

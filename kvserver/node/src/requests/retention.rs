@@ -47,7 +47,7 @@ impl Router {
     /// Frees the memory of compacted revisions and replaced stores, even if no commands arrive.
     pub(crate) async fn free_memory(self: Rc<Self>) {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            let _ = tokio::time::timeout(INTERVAL, self.engine.meter.compaction.notified()).await;
             let Ok(StoreServer { replica, .. }) = self.store() else { continue };
             if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
                 // Fails only during shutdown.
@@ -56,6 +56,16 @@ impl Router {
             while replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP)) {
                 tokio::task::yield_now().await;
             }
+        }
+    }
+
+    /// Frees memory until the data is below the quota, so that a write succeeds right after a
+    /// compaction.
+    pub(super) async fn free_memory_if_full(&self, store: &StoreServer) {
+        while self.engine.capacity.is_reached(self.engine.data_bytes())
+            && store.replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP))
+        {
+            tokio::task::yield_now().await;
         }
     }
 

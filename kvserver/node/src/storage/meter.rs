@@ -6,6 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// The metrics and state of the server thread.
@@ -13,6 +14,8 @@ pub(crate) struct Meter {
     pub(crate) metrics: Arc<Metrics>,
     /// Whether this server is the leader.
     pub(crate) is_leader: Cell<bool>,
+    /// Notified when a command has compacted the history.
+    pub(crate) compaction: Notify,
     /// Whether the leader refuses writes because its disk is nearly full.
     pub(crate) leader_disk_full: Cell<bool>,
     /// The last time this server had applied everything that the leader had reported as committed.
@@ -27,6 +30,7 @@ impl Meter {
         Rc::new(Meter {
             metrics,
             is_leader: Cell::new(false),
+            compaction: Notify::new(),
             leader_disk_full: Cell::new(false),
             caught_up_at: Cell::new(None),
             pending_writes: RefCell::default(),

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_store_above_the_quota_of_one_follower_can_be_repaired),
+    case!(3, a_write_succeeds_right_after_a_full_store_is_compacted),
     case!(3, entries_leave_the_memory_long_before_the_next_snapshot),
     case!(1, waiting_writes_are_limited_in_bytes),
     case!(1, unfinished_requests_are_limited_in_bytes),
@@ -47,6 +48,15 @@ async fn a_store_above_the_quota_of_one_follower_can_be_repaired(servers: &Serve
     assert_eq!(write(servers, "a", 1).await, Err(NodeError::NoSpace), "the history has the value");
     execute(servers, Command::Compact(revision)).await.expect("compaction works");
     write(servers, "a", 1).await.expect("the alarm has cleared");
+}
+
+async fn a_write_succeeds_right_after_a_full_store_is_compacted(servers: &Servers) {
+    servers.start_all(|settings| settings.memory_quota = Some(300_000)).await;
+    while write(servers, "hot", 1_000).await != Err(NodeError::NoSpace) {}
+    let delete = Operation::Delete(Delete { keys: Keys::all(), previous: false });
+    let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
+    execute(servers, Command::Compact(revision)).await.expect("compaction works");
+    write(servers, "a", 1).await.expect("the memory has been freed");
 }
 
 async fn entries_leave_the_memory_long_before_the_next_snapshot(servers: &Servers) {

@@ -138,8 +138,8 @@ async fn heal(cluster: &Cluster, is_full: bool) -> ScenarioResult {
         return Err(failure(message, "It should recover by itself.", [at]));
     }
     if let Some(path) = std::env::var_os("RAFTLAB_OUTAGES") {
-        let line =
-            format!("{} ms, seed {}\n", healed_at.elapsed().as_millis(), cluster.world.sim.seed());
+        let (outage_ms, seed) = (healed_at.elapsed().as_millis(), cluster.world.sim.seed());
+        let line = format!("{outage_ms} ms, seed {seed}{}\n", if is_full { ", full" } else { "" });
         let file = std::fs::File::options().create(true).append(true).open(path);
         file.and_then(|mut file| file.write_all(line.as_bytes()))
             .expect("RAFTLAB_OUTAGES names a writable file");

@@ -130,7 +130,9 @@ impl ServerContext {
         self.authorize(Requirement::Root).await?;
 
         let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
-        let mut changes = Vec::new();
+        // Growing would need the memory twice.
+        let estimate = self.with_store(|store| store.count() as usize + store.change_count())?;
+        let mut changes = Vec::with_capacity(estimate);
         loop {
             match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
                 // One key can have millions of versions.
