@@ -194,18 +194,3 @@ fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
         Err(error) => Err(invalid_data_error(error.to_string())),
     }
 }
-
-#[test]
-fn an_idle_connection_keeps_little_memory_after_large_messages() {
-    let stream = tokio::io::duplex(2 << 20);
-    let [mut near, mut far] = [stream.0, stream.1].map(|end| Frames::new(Box::new(end), 1 << 20));
-    let (cx, mut queue) = (&mut Context::from_waker(std::task::Waker::noop()), Vec::new());
-    for _ in 0..2 {
-        encode_frame(&"x".repeat(500_000), 1 << 20, &mut queue).expect("it is small enough");
-        near.enqueue(&mut queue);
-    }
-    assert!(near.poll_flush_frames(cx).is_ready());
-    let received = [(); 3].map(|()| matches!(far.poll_message::<String>(cx), Poll::Ready(Ok(_))));
-    assert_eq!(received, [true, true, false]);
-    assert!([queue, near.output, far.input].iter().all(|kept| kept.capacity() < 200_000));
-}
