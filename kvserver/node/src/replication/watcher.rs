@@ -124,8 +124,8 @@ impl Watcher {
     }
 }
 
-/// Whether a batch is likely to be large. All watchers of a large revision read it at the same time,
-/// so they must wait for memory before they have collected much of it.
+/// Whether a batch is likely to be large. All watchers of a large revision read it at once, so
+/// they must wait for memory before they have collected much of it.
 fn will_be_large(scan: &EventScan, store: &Store) -> bool {
     let count = scan.events.len();
     count >= FIRST_STEP && count + scan.remaining_changes(store) > STEP + FIRST_STEP
