@@ -52,7 +52,12 @@ async fn a_store_above_the_quota_of_one_follower_can_be_repaired(servers: &Serve
 
 async fn a_write_succeeds_right_after_a_full_store_is_compacted(servers: &Servers) {
     servers.start_all(|settings| settings.memory_quota = Some(300_000)).await;
-    while write(servers, "hot", 1_000).await != Err(NodeError::NoSpace) {}
+    // Far more versions than a command frees by itself.
+    for _ in 0..200 {
+        write(servers, "hot", 1).await.expect("there is space");
+    }
+    write(servers, "hot", 400_000).await.expect("there is space");
+    assert_eq!(write(servers, "a", 1).await, Err(NodeError::NoSpace));
     let delete = Operation::Delete(Delete { keys: Keys::all(), previous: false });
     let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
     execute(servers, Command::Compact(revision)).await.expect("compaction works");
