@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// The timeout after which an inactive backup is abandoned.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same, while the backup keeps a full store from freeing compacted revisions.
+const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a part in bytes.
 const MAX_PART_BYTES: usize = 1 << 20;
 /// The maximum number of backups in progress. Each prevents the store from freeing compacted
@@ -20,6 +22,8 @@ const MAX_BACKUPS: usize = 4;
 struct Backup {
     parts: SnapshotParts,
     revision: Revision,
+    /// The oldest revision that the backup keeps in memory.
+    compacted: Revision,
     /// The number of parts sent.
     parts_sent: u64,
     /// What has not been encoded yet of the snapshot's current part, which can be as large as the
@@ -54,12 +58,13 @@ impl Backups {
         }
 
         let parts = store.replica.with_log(SnapshotParts::begin).without_token_key();
-        let revision = store.with_store(kv_store::Store::revision);
+        let (revision, compacted) = store.with_store(|store| (store.revision(), store.compacted()));
         backups.insert(
             id,
             Backup {
                 parts,
                 revision,
+                compacted,
                 parts_sent: 0,
                 pieces: Box::new(std::iter::empty()),
                 unsent_bytes: Vec::new(),
@@ -72,6 +77,13 @@ impl Backups {
     /// Removes abandoned backups.
     pub(crate) fn remove_abandoned(&self) {
         self.0.borrow_mut().retain(|_, backup| backup.last_request.elapsed() < IDLE_TIMEOUT);
+    }
+
+    /// Removes the inactive backups that keep a full store from freeing its compacted revisions.
+    pub(crate) fn release_compacted(&self, compacted: Revision) {
+        self.0.borrow_mut().retain(|_, backup| {
+            backup.compacted >= compacted || backup.last_request.elapsed() < FULL_IDLE_TIMEOUT
+        });
     }
 
     /// Returns the next part, given that the client has `parts_received` parts, or `None` at the

@@ -49,6 +49,10 @@ impl Router {
         loop {
             let _ = tokio::time::timeout(INTERVAL, self.engine.meter.compaction.notified()).await;
             let Ok(StoreServer { replica, .. }) = self.store() else { continue };
+            if self.engine.capacity.is_reached(self.engine.data_bytes()) {
+                self.backups
+                    .release_compacted(replica.with_log(|log| log.machine.store.store.compacted()));
+            }
             if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
                 // Fails only during shutdown.
                 let _ = run_blocking(move || drop(store)).await;

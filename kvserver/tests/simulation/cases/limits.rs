@@ -15,6 +15,7 @@ use tokio::time::sleep;
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_store_above_the_quota_of_one_follower_can_be_repaired),
     case!(3, a_write_succeeds_right_after_a_full_store_is_compacted),
+    case!(1, an_interrupted_backup_does_not_keep_the_store_full),
     case!(3, entries_leave_the_memory_long_before_the_next_snapshot),
     case!(1, waiting_writes_are_limited_in_bytes),
     case!(1, unfinished_requests_are_limited_in_bytes),
@@ -62,6 +63,18 @@ async fn a_write_succeeds_right_after_a_full_store_is_compacted(servers: &Server
     let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
     execute(servers, Command::Compact(revision)).await.expect("compaction works");
     write(servers, "a", 1).await.expect("the memory has been freed");
+}
+
+async fn an_interrupted_backup_does_not_keep_the_store_full(servers: &Servers) {
+    servers.start_all(|settings| settings.memory_quota = Some(100_000)).await;
+    write(servers, "large", 200_000).await.expect("there is space");
+    servers.request(async |node| node.backup(context(), None).await).await.expect("it starts");
+    let delete = Operation::Delete(Delete { keys: Keys::all(), previous: false });
+    let revision = execute(servers, Command::Do(delete)).await.expect("deletes work");
+    execute(servers, Command::Compact(revision)).await.expect("compaction works");
+    assert_eq!(write(servers, "a", 1).await, Err(NodeError::NoSpace), "the backup has the value");
+    sleep(Duration::from_secs(7)).await;
+    write(servers, "a", 1).await.expect("the backup has been abandoned");
 }
 
 async fn entries_leave_the_memory_long_before_the_next_snapshot(servers: &Servers) {
