@@ -17,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const HEADER_BYTES: usize = 4;
 /// Minimum number of bytes to read at once.
 const MIN_READ_BYTES: usize = 64 << 10;
+/// The most that a buffer keeps after a large message.
+const MAX_IDLE_BYTES: usize = 2 * MIN_READ_BYTES;
 
 /// The frames of one stream, in both directions.
 pub(super) struct Frames {
@@ -86,7 +88,7 @@ impl Frames {
         // will arrive.
         let capacity = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
         if self.input.len() < capacity
-            || (self.end < MIN_READ_BYTES && self.input.len() > 16 * MIN_READ_BYTES)
+            || (self.end < MIN_READ_BYTES && self.input.len() > MAX_IDLE_BYTES)
         {
             self.input.resize(capacity, 0);
             self.input.shrink_to(capacity);
@@ -109,6 +111,7 @@ impl Frames {
         } else {
             self.output.drain(..std::mem::take(&mut self.written));
             self.output.append(frames);
+            frames.shrink_to(MAX_IDLE_BYTES);
         }
     }
 
@@ -131,7 +134,7 @@ impl Frames {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
         self.written = 0;
         self.output.clear();
-        self.output.shrink_to(16 * MIN_READ_BYTES);
+        self.output.shrink_to(MAX_IDLE_BYTES);
         Poll::Ready(Ok(()))
     }
 }

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// The timeout after which an inactive backup is abandoned.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same, while the backup keeps a full store from freeing compacted revisions.
+const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a part in bytes.
 const MAX_PART_BYTES: usize = 1 << 20;
 /// The maximum number of backups in progress. Each prevents the store from freeing compacted
@@ -20,12 +22,26 @@ const MAX_BACKUPS: usize = 4;
 struct Backup {
     parts: SnapshotParts,
     revision: Revision,
+    /// The oldest revision that the backup keeps in memory.
+    compacted: Revision,
     /// The number of parts sent.
     parts_sent: u64,
-    /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a
-    /// part.
+    /// What has not been encoded yet of the snapshot's current part, which can be as large as the
+    /// history.
+    pieces: Box<dyn Iterator<Item = Vec<u8>>>,
+    /// Encoded data that has not been sent yet.
     unsent_bytes: Vec<u8>,
     last_request: Instant,
+}
+
+impl Backup {
+    fn encode_pieces(&mut self) {
+        while self.unsent_bytes.len() < MAX_PART_BYTES
+            && let Some(piece) = self.pieces.next()
+        {
+            self.unsent_bytes.extend(piece);
+        }
+    }
 }
 
 /// The backups in progress.
@@ -42,13 +58,15 @@ impl Backups {
         }
 
         let parts = store.replica.with_log(SnapshotParts::begin).without_token_key();
-        let revision = store.with_store(kv_store::Store::revision);
+        let (revision, compacted) = store.with_store(|store| (store.revision(), store.compacted()));
         backups.insert(
             id,
             Backup {
                 parts,
                 revision,
+                compacted,
                 parts_sent: 0,
+                pieces: Box::new(std::iter::empty()),
                 unsent_bytes: Vec::new(),
                 last_request: Instant::now(),
             },
@@ -59,6 +77,13 @@ impl Backups {
     /// Removes abandoned backups.
     pub(crate) fn remove_abandoned(&self) {
         self.0.borrow_mut().retain(|_, backup| backup.last_request.elapsed() < IDLE_TIMEOUT);
+    }
+
+    /// Removes the inactive backups that keep a full store from freeing its compacted revisions.
+    pub(crate) fn release_compacted(&self, compacted: Revision) {
+        self.0.borrow_mut().retain(|_, backup| {
+            backup.compacted >= compacted || backup.last_request.elapsed() < FULL_IDLE_TIMEOUT
+        });
     }
 
     /// Returns the next part, given that the client has `parts_received` parts, or `None` at the
@@ -79,10 +104,12 @@ impl Backups {
             .ok_or_else(resume_error)?;
         (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
 
+        backup.encode_pieces();
         if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
                 Ok(Some(part)) => {
-                    part.write(&mut backup.unsent_bytes).expect("writing to memory does not fail")
+                    backup.pieces = part.into_pieces();
+                    backup.encode_pieces();
                 }
                 result => {
                     backups.remove(&id);

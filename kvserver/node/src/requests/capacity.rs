@@ -50,10 +50,15 @@ impl Capacity {
         }
     }
 
+    /// Whether the data has reached a quota that this server knows of.
+    pub(crate) fn is_reached(&self, bytes: u64) -> bool {
+        bytes >= self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota)
+    }
+
     /// Whether the leader has space for a command.
     pub(crate) fn admits(&self, command: &[u8], bytes: u64) -> bool {
         let is_disk_full = self.wal.space().low;
-        if !is_disk_full && bytes < self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota) {
+        if !is_disk_full && !self.is_reached(bytes) {
             return true;
         }
         self.report(bytes);
@@ -61,6 +66,11 @@ impl Capacity {
         // The servers must still be able to change members and certificates.
         let is_metadata = matches!(entry.request(), Entry::Command(Command::SetMetadata { .. }));
         entry.frees_space() || (is_metadata && !is_disk_full)
+    }
+
+    /// Whether the memory can hold the data twice. A full store is slightly above its quota.
+    pub(crate) fn has_space_for_copy(&self, bytes: u64) -> bool {
+        bytes <= self.quota.saturating_add(2 * self.queue_bytes)
     }
 
     /// Whether the log has grown faster than it is committed or covered by a snapshot.
