@@ -93,7 +93,7 @@ impl Store {
                 Done::Txn(succeeded, Vec::new())
             }
             Command::Auth(change) => {
-                self.auth.apply(change)?;
+                self.auth.apply(change, &mut self.role_holders)?;
                 Done::Settled
             }
             Command::Compact(revision) => {

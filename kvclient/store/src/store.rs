@@ -1,6 +1,6 @@
 //! The state of the store, and its simple accessors.
 
-use crate::auth::{Auth, Secret};
+use crate::auth::{Auth, RoleHolders, Secret};
 use crate::grants::GrantCache;
 use crate::history::{Change, Changes, DEFAULT_HISTORY_BYTES};
 use crate::index::Index;
@@ -35,6 +35,7 @@ pub struct Store {
     pub(crate) metadata: BTreeMap<String, Bytes>,
     pub(crate) auth: Auth,
     pub(crate) grants: GrantCache,
+    pub(crate) role_holders: RoleHolders,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) max_history_bytes: u64,
@@ -68,6 +69,7 @@ impl Store {
             metadata: BTreeMap::new(),
             auth: Auth::default(),
             grants: Default::default(),
+            role_holders: Default::default(),
             readers: Vec::new(),
             max_history_bytes: bytes,
         }

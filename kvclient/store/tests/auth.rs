@@ -81,3 +81,27 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
     }
     assert!((1_000..5_000).contains(&allowed_count), "{allowed_count}");
 }
+
+#[test]
+fn a_deleted_role_is_taken_from_exactly_the_users_who_have_it() {
+    let (mut rng, mut store) = (Rng::with_seed(1), Store::default());
+    for _ in 0..5_000 {
+        let [user, role] = [0; 2].map(|_| rng.u8(..3).to_string());
+        let mut expected = store.auth().users.clone();
+        let change = match rng.u8(..8) {
+            0 => AuthChange::AddUser { user, hash: None },
+            1 => AuthChange::DeleteUser { user },
+            2 => AuthChange::AddRole { role },
+            3 => AuthChange::RevokeRole { user, role },
+            4 => AuthChange::DeleteRole { role },
+            _ => AuthChange::GrantRole { user, role },
+        };
+        let _ = store.execute(&Command::Auth(change.clone()));
+        if let AuthChange::DeleteRole { role } = change {
+            for user in expected.values_mut() {
+                user.roles.remove(&role);
+            }
+            assert_eq!(store.auth().users, expected);
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use super::{Auth, AuthError, Permission, ROOT, Secret, User};
 use crate::{Bytes, Keys};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A change to users and roles.
 ///
@@ -37,6 +37,30 @@ pub enum AuthChange {
     RevokePermission { role: String, keys: Keys },
 }
 
+/// The users who have each role, so that deleting a role does not visit the others. Snapshots do not
+/// contain it, so it is built when it is first needed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RoleHolders(Option<BTreeMap<String, BTreeSet<String>>>);
+
+impl RoleHolders {
+    fn of(&mut self, role: &str) -> Option<&mut BTreeSet<String>> {
+        Some(self.0.as_mut()?.entry(role.to_owned()).or_default())
+    }
+
+    fn take(&mut self, role: &str, users: &BTreeMap<String, User>) -> BTreeSet<String> {
+        let holders = self.0.get_or_insert_with(|| {
+            let mut holders = BTreeMap::<String, BTreeSet<String>>::new();
+            for (name, user) in users {
+                for role in &user.roles {
+                    holders.entry(role.clone()).or_default().insert(name.clone());
+                }
+            }
+            holders
+        });
+        holders.remove(role).unwrap_or_default()
+    }
+}
+
 fn require(condition: bool, error: AuthError) -> Result<(), AuthError> {
     if condition { Ok(()) } else { Err(error) }
 }
@@ -51,7 +75,11 @@ impl Auth {
     }
 
     /// Makes a change, or nothing at all.
-    pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
+    pub(crate) fn apply(
+        &mut self,
+        change: &AuthChange,
+        holders: &mut RoleHolders,
+    ) -> Result<(), AuthError> {
         let revision = self.revision + 1;
         match change {
             AuthChange::Enable { .. } if self.enabled => return Ok(()),
@@ -75,7 +103,9 @@ impl Auth {
             }
             AuthChange::DeleteUser { user } => {
                 require(!self.enabled || user != ROOT, AuthError::RootRequired)?;
-                self.users.remove(user).ok_or(AuthError::UserNotFound)?;
+                for role in self.users.remove(user).ok_or(AuthError::UserNotFound)?.roles {
+                    holders.of(&role).map(|names| names.remove(user));
+                }
             }
             AuthChange::SetPassword { user, hash } => {
                 let user = self.user(user)?;
@@ -84,15 +114,17 @@ impl Auth {
             }
             AuthChange::GrantRole { user, role } => {
                 let exists = role == ROOT || self.roles.contains_key(role);
-                let user = self.user(user)?;
+                let roles = &mut self.user(user)?.roles;
                 require(exists, AuthError::RoleNotFound)?;
-                if !user.roles.insert(role.clone()) {
+                if !roles.insert(role.clone()) {
                     return Ok(());
                 }
+                holders.of(role).map(|names| names.insert(user.clone()));
             }
             AuthChange::RevokeRole { user, role } => {
                 require(!self.enabled || user != ROOT || role != ROOT, AuthError::RootRequired)?;
                 require(self.user(user)?.roles.remove(role), AuthError::RoleNotGranted)?;
+                holders.of(role).map(|names| names.remove(user));
             }
             AuthChange::AddRole { role } => {
                 require(!role.is_empty(), AuthError::EmptyRole)?;
@@ -102,8 +134,8 @@ impl Auth {
             AuthChange::DeleteRole { role } => {
                 require(!self.enabled || role != ROOT, AuthError::RootRequired)?;
                 self.roles.remove(role).ok_or(AuthError::RoleNotFound)?;
-                for user in self.users.values_mut() {
-                    user.roles.remove(role);
+                for name in holders.take(role, &self.users) {
+                    self.users.get_mut(&name).expect("only users have roles").roles.remove(role);
                 }
             }
             AuthChange::GrantPermission { role, permission } => {

@@ -9,6 +9,7 @@ mod change;
 mod error;
 
 pub use change::AuthChange;
+pub(crate) use change::RoleHolders;
 pub use error::AuthError;
 
 use crate::{Bytes, Keys};

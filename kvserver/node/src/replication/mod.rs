@@ -15,6 +15,7 @@ mod leases;
 mod log;
 mod migration;
 pub(crate) mod pacer;
+mod rechecks;
 mod replica;
 mod rpc;
 mod sessions;

@@ -1,5 +1,7 @@
 //! The versioned store as a replicated state machine.
 
+use crate::replication::pacer::FIRST_STEP;
+use crate::replication::rechecks::Rechecks;
 use kv_store::auth::Caller;
 use kv_store::{Answer, Command, CommandError, LeaseId, Requirement, Revision, Store, Waiters};
 use labrpc::decode;
@@ -103,6 +105,7 @@ pub struct StoreMachine {
     pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
+    pub(crate) rechecks: Rechecks,
     /// The leases that were granted or revoked since their timers were last updated.
     pub(crate) changed_leases: Vec<LeaseId>,
     /// The store that a snapshot has replaced. Dropping it would block the server's thread.
@@ -148,6 +151,10 @@ impl StoreMachine {
 
     pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let before = self.store.revision();
+        let affected_users = match command {
+            Command::Auth(change) => self.rechecks.affected_by(change, self.store.auth()),
+            _ => Vec::new(),
+        };
         let answer = self.store.execute(command)?;
 
         if let Command::Grant { lease, .. }
@@ -158,11 +165,8 @@ impl StoreMachine {
         }
 
         if let Command::Auth(_) = command {
-            // Every watcher checks its permission again. Sending fails if the watcher no longer
-            // exists.
-            for watcher in self.watchers.take_all() {
-                let _ = watcher.send(answer.revision + 1);
-            }
+            self.rechecks.schedule(affected_users);
+            self.rechecks.wake(FIRST_STEP);
             self.merge_sessions();
         }
 

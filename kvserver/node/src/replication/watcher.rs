@@ -6,6 +6,7 @@
 
 use crate::replication::pacer::{FIRST_STEP, STEP};
 use crate::replication::{Machine, Replica, StoreMachine};
+use futures::future::{Either, select};
 use kv_store::auth::{Access, Caller};
 use kv_store::{CommandError, Event, EventScan, Hold, Keys, Requirement, Revision};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -19,12 +20,15 @@ pub struct Watcher {
     caller: Caller,
     /// Notified when one of the keys changes. Set once all earlier events have been returned.
     notification: Option<oneshot::Receiver<Revision>>,
+    /// Notified when the caller may have lost its permission.
+    recheck: Option<oneshot::Receiver<()>>,
 }
 
 impl Watcher {
     /// Creates a watcher for these keys that starts at revision `from`.
     pub fn new(keys: Keys, from: Revision) -> Watcher {
-        Watcher { keys, next_revision: from, caller: Caller::Anonymous, notification: None }
+        let caller = Caller::Anonymous;
+        Watcher { keys, next_revision: from, caller, notification: None, recheck: None }
     }
 
     /// Watches with this caller's permissions instead of anonymously.
@@ -70,13 +74,20 @@ impl Watcher {
         }
     }
 
-    /// Waits until there may be events to read.
+    /// Waits until there may be events to read, or the caller's permission must be checked.
     pub(crate) async fn changed(&mut self) {
-        if let Some(notification) = &mut self.notification {
+        let (Some(notification), Some(recheck)) = (&mut self.notification, &mut self.recheck)
+        else {
+            return;
+        };
+        match select(notification, recheck).await {
             // None of these keys changed before the revision in the notification. The channel
             // closes without a notification when the whole store is replaced.
-            self.next_revision = notification.await.unwrap_or(0).max(self.next_revision);
-            self.notification = None;
+            Either::Left((revision, _)) => {
+                self.next_revision = revision.unwrap_or(0).max(self.next_revision);
+                self.notification = None;
+            }
+            Either::Right(_) => self.recheck = None,
         }
     }
 
@@ -98,10 +109,15 @@ impl Watcher {
 
     fn step(
         &mut self,
-        StoreMachine { store, watchers, .. }: &mut StoreMachine,
+        StoreMachine { store, watchers, rechecks, .. }: &mut StoreMachine,
         paused: &mut Option<(EventScan, Hold)>,
     ) -> Result<Option<Vec<Event>>, CommandError> {
         store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
+        self.recheck.get_or_insert_with(|| rechecks.subscribe(&self.caller));
+        if self.notification.is_some() {
+            return Ok(Some(Vec::new()));
+        }
+
         // If the store has been replaced, the batch starts again.
         let (mut scan, hold) = match paused.take().filter(|(_, hold)| store.has_hold(hold)) {
             Some((scan, hold)) => (scan, Some(hold)),

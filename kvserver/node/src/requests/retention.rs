@@ -3,6 +3,7 @@
 //! The store has no clock, so every server notes which revision was current when. After a restart,
 //! it counts all revisions as new, which keeps them longer but never shorter.
 
+use crate::replication::pacer::FIRST_STEP;
 use crate::requests::router::Router;
 use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
@@ -45,6 +46,7 @@ impl Timeline {
 
 impl Router {
     /// Frees the memory of compacted revisions and replaced stores, even if no commands arrive.
+    /// Also wakes the remaining watchers whose permissions may have changed.
     pub(crate) async fn free_memory(self: Rc<Self>) {
         loop {
             tokio::time::sleep(INTERVAL).await;
@@ -52,6 +54,9 @@ impl Router {
             if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
                 // Fails only during shutdown.
                 let _ = run_blocking(move || drop(store)).await;
+            }
+            while replica.with_log(|log| log.machine.store.rechecks.wake(FIRST_STEP)) {
+                replica.pacer.turn().await;
             }
             while replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP)) {
                 tokio::task::yield_now().await;
