@@ -29,7 +29,12 @@ impl Bytes {
     /// Stores a header in the same allocation. Only [`Bytes::header`] sees it.
     pub(crate) fn with_header(header: &[u8], bytes: &[u8]) -> Bytes {
         let offset = u8::try_from(header.len()).expect("headers are short");
-        Bytes(Repr::Shared(offset, [header, bytes].concat().into()))
+        // This allocates once, whereas converting a `Vec` would allocate and copy again.
+        let mut joined: Arc<[u8]> = std::iter::repeat_n(0, header.len() + bytes.len()).collect();
+        let parts = Arc::get_mut(&mut joined).expect("it is new").split_at_mut(header.len());
+        parts.0.copy_from_slice(header);
+        parts.1.copy_from_slice(bytes);
+        Bytes(Repr::Shared(offset, joined))
     }
 
     #[inline]
@@ -88,17 +93,27 @@ impl PartialOrd for Bytes {
 }
 
 impl Ord for Bytes {
-    #[inline]
+    #[inline(always)]
     fn cmp(&self, second: &Bytes) -> Ordering {
         match (&self.0, &second.0) {
             // The padding is zeros, so this gives the order of the slices without a call to
             // `memcmp`.
             (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
-                to_words(bytes).cmp(&to_words(other)).then(length.cmp(other_length))
+                let ((start, end), (other_start, other_end)) = (to_words(bytes), to_words(other));
+                if start != other_start {
+                    return start.cmp(&other_start);
+                }
+                end.cmp(&other_end).then(length.cmp(other_length))
             }
-            _ => (**self).cmp(&**second),
+            _ => compare_slices(self, second),
         }
     }
+}
+
+/// Kept apart, so that the comparison of short strings is small enough to inline.
+#[inline(never)]
+fn compare_slices(first: &Bytes, second: &Bytes) -> Ordering {
+    (**first).cmp(&**second)
 }
 
 /// Returns numbers that compare like the bytes. They overlap, which does not change the order.

@@ -274,7 +274,8 @@ where
         while frames.unwritten() <= max_unwritten {
             match frames.poll_message(cx) {
                 Poll::Ready(Ok(ToServer::Call { id, message })) => {
-                    handlers.push(handle(handler.clone(), id, message));
+                    // Boxed, because `push` copies its argument several times.
+                    handlers.push(Box::pin(handle(handler.clone(), id, message)));
                 }
                 Poll::Ready(Ok(ToServer::Cancel { .. })) => {}
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),

@@ -12,7 +12,7 @@ use crate::replication::pacer::{LARGE_RESULT, Pacer};
 use bytes::Bytes;
 use kv_store::{Answer, Done, Event, Pair, ReadResult};
 use prost::Message;
-use prost::encoding::{encode_varint, encoded_len_varint};
+use prost::encoding::{encode_varint, encoded_len_varint, int64};
 use serde::Serialize;
 use std::mem::take;
 use std::time::Duration;
@@ -82,6 +82,17 @@ fn event_content_length(event: &Event, with_previous: bool) -> usize {
 /// Returns the length of an event as a field of a [`WatchResponse`].
 pub(crate) fn event_length(event: &Event, with_previous: bool) -> usize {
     field_length(event_content_length(event, with_previous))
+}
+
+fn encode_event(event: &Event, with_previous: bool, buffer: &mut Vec<u8>) {
+    start_field(11, event_content_length(event, with_previous), buffer);
+    with_parts(event, |kind, new, old| {
+        buffer.extend(kind);
+        encode_pair(2, new, buffer);
+        if let Some(old) = old.filter(|_| with_previous) {
+            encode_pair(3, old, buffer);
+        }
+    });
 }
 
 fn write_json(value: &impl Serialize, buffer: &mut Vec<u8>) {
@@ -290,6 +301,28 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         self.responses.send_bytes(bytes).await
     }
 
+    /// Writes a small response as protobuf for each of these watches, but encodes it only once.
+    pub(crate) async fn events_for_all(
+        &mut self,
+        head: &WatchResponse,
+        events: &[Event],
+        with_previous: bool,
+        ids: &[i64],
+    ) -> Result<(), Status> {
+        const WATCH_ID: u32 = 2;
+        let mut common = head.encode_to_vec();
+        for event in events {
+            encode_event(event, with_previous, &mut common);
+        }
+        for id in ids {
+            self.make_room().await?;
+            self.start_message(common.len() + int64::encoded_len(WATCH_ID, id))?;
+            self.buffer.extend_from_slice(&common);
+            int64::encode(WATCH_ID, id, &mut self.buffer);
+        }
+        Ok(())
+    }
+
     /// Writes a watch's response. `length` is the sum of [`event_length`] for its events.
     pub(crate) async fn events(
         &mut self,
@@ -309,14 +342,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
                 write_json(&convert::event(event.clone(), with_previous), buffer);
                 continue;
             }
-            start_field(11, event_content_length(event, with_previous), buffer);
-            with_parts(event, |kind, new, old| {
-                buffer.extend(kind);
-                encode_pair(2, new, buffer);
-                if let Some(old) = old.filter(|_| with_previous) {
-                    encode_pair(3, old, buffer);
-                }
-            });
+            encode_event(event, with_previous, buffer);
         }
         if R::IS_JSON {
             self.buffer.extend(if events.is_empty() { "}}\n" } else { "]}}\n" }.bytes());

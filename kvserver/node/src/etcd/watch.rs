@@ -149,12 +149,21 @@ pub(crate) async fn watch(
 
 impl QueuedResponse {
     /// Writes a copy for each watch. Clients expect no other response between two fragments.
-    async fn write(
+    async fn write<R: ResponseStream>(
         mut self,
         ctx: &ServerContext,
-        output: &mut Output<'_, impl ResponseStream>,
+        output: &mut Output<'_, R>,
     ) -> Result<(), Status> {
-        for id in &self.ids {
+        let lengths = self.events.iter().map(|event| event_length(event, self.with_previous));
+        let is_shared = !R::IS_JSON
+            && self.ids.len() > 1
+            && self.events.len() <= STEP
+            && lengths.sum::<usize>() <= MAX_RESPONSE_BYTES;
+        if is_shared {
+            output.events_for_all(&self.head, &self.events, self.with_previous, &self.ids).await?;
+        }
+
+        for id in self.ids.iter().filter(|_| !is_shared) {
             let mut rest = &self.events[..];
             loop {
                 let (count, length) = self.measure(rest, &ctx.replica()?.pacer).await;
