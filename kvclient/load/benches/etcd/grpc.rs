@@ -51,6 +51,7 @@ struct LazyConnection {
 }
 
 /// A client of [`Etcd`]. After an error, it fails over to the next server.
+#[derive(Clone)]
 pub(crate) struct EtcdClient {
     connections: Rc<Vec<LazyConnection>>,
     server_index: usize,
@@ -195,11 +196,13 @@ fn check_status(headers: &HeaderMap) -> Result<(), OperationError> {
 
 /// Encodes a message with the gRPC prefix: the compression flag and the length.
 pub(crate) fn message(fields: &[(u8, &[u8])]) -> Vec<u8> {
-    let mut message = vec![0; 5];
-    message.extend(encode_embedded(fields));
-    let length = u32::try_from(message.len() - 5).expect("messages are small");
-    message[1..5].copy_from_slice(&length.to_be_bytes());
-    message
+    with_prefix(&encode_embedded(fields))
+}
+
+/// Adds the gRPC prefix to an encoded message.
+pub(crate) fn with_prefix(message: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(message.len()).expect("messages are small");
+    [&[0][..], &length.to_be_bytes(), message].concat()
 }
 
 /// Encodes an embedded message.
@@ -212,7 +215,7 @@ pub(crate) fn encode_embedded(fields: &[(u8, &[u8])]) -> Vec<u8> {
 }
 
 /// Returns a transaction that puts a value unless the key has been written 2^40 times.
-fn transaction(key: &[u8], value: &[u8]) -> Vec<u8> {
+pub(crate) fn transaction(key: &[u8], value: &[u8]) -> Vec<u8> {
     const NOT_EQUAL: u64 = 3;
     let mut compare = encode_embedded(&[(3, key)]);
     proto::put_uint(&mut compare, 1, NOT_EQUAL);

@@ -9,7 +9,12 @@
 //! are measured over the etcd protocol, and this project's servers are also measured over their own
 //! protocols. Each round starts fresh servers, and the results are medians over all rounds, because
 //! other programs can skew a single round.
+//!
+//! `-- --growth` and `-- --endurance` run the checks in the modules with those names instead.
 
+mod calls;
+mod endurance;
+mod growth;
 mod grpc;
 mod idle_clients;
 mod measurements;
@@ -52,6 +57,12 @@ struct Options {
     /// Measure only the cost of many watchers and services on this project's servers.
     #[arg(long)]
     crowd: bool,
+    /// Only check that operations cost the same on a server that holds ten times as much.
+    #[arg(long, conflicts_with = "endurance")]
+    growth: bool,
+    /// Only check that servers with 1 GiB of memory stay level under a mixed load for this long.
+    #[arg(long, value_name = "MINUTES", value_parser = clap::value_parser!(u64).range(1..))]
+    endurance: Option<u64>,
     /// Measure only this project's servers.
     #[arg(long)]
     alone: bool,
@@ -138,6 +149,14 @@ fn main() -> ExitCode {
 
 fn compare(options: &Options) -> anyhow::Result<()> {
     let raftlab_program = RaftlabCluster::program()?;
+    if options.growth {
+        return growth::check(&raftlab_program, &options.data, &options.only);
+    }
+    if let Some(minutes) = options.endurance {
+        return with_temp_dir(options, |folder| {
+            endurance::check(&raftlab_program, folder, Duration::from_secs(60 * minutes))
+        });
+    }
     let etcd_program = if options.alone || options.crowd { None } else { EtcdCluster::program() };
     if etcd_program.is_none() && !options.alone && !options.crowd {
         println!(

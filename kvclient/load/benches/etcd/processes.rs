@@ -93,15 +93,18 @@ impl Servers {
     /// Returns the total CPU time of all servers in seconds, or `None` if the system does not
     /// report it.
     pub(crate) fn cpu_seconds(&self) -> Option<f64> {
-        let mut ticks = 0;
-        for server in &self.running {
-            let stat = fs::read_to_string(format!("/proc/{}/stat", server.id())).ok()?;
-            // The program name in parentheses may contain spaces. Fields 14 and 15 are in ticks,
-            // 100 per second on Linux.
-            let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-            ticks += fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
-        }
-        Some(ticks as f64 / 100.0)
+        self.running.iter().map(|server| cpu_seconds_of(server.id())).sum()
+    }
+
+    /// Returns the CPU time in seconds of the thread that runs Raft and the store, in the first of
+    /// this project's servers.
+    pub(crate) fn server_thread_seconds(&self) -> Option<f64> {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.running.first()?.id())).ok()?;
+        let read = |thread: &fs::DirEntry, file| fs::read_to_string(thread.path().join(file)).ok();
+        let is_server = |name: String| name.trim() == "s1";
+        let thread =
+            threads.flatten().find(|thread| read(thread, "comm").is_some_and(is_server))?;
+        Some(read(&thread, "schedstat")?.split(' ').next()?.parse::<f64>().ok()? / 1e9)
     }
 
     /// Returns the highest memory usage of any server in megabytes: resident size with and without
@@ -117,4 +120,16 @@ impl Servers {
         };
         self.running.iter().filter_map(memory_of).max_by(|a, b| a.1.total_cmp(&b.1))
     }
+}
+
+#[cfg(target_os = "linux")]
+fn cpu_seconds_of(process: u32) -> Option<f64> {
+    let process = nix::unistd::Pid::from_raw(process.try_into().ok()?);
+    let time = nix::time::clock_getcpuclockid(process).ok()?.now().ok()?;
+    Some(Duration::from(time).as_secs_f64())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn cpu_seconds_of(_: u32) -> Option<f64> {
+    None
 }

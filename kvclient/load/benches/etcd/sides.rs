@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// both sides.
 const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
 /// The command that starts one of this project's servers.
-const RUN_ARGS: [&str; 2] = ["run", "--until-stdin-closes"];
+pub(crate) const RUN_ARGS: [&str; 2] = ["run", "--until-stdin-closes"];
 
 /// A side of the comparison.
 pub(crate) trait Side {
@@ -122,7 +122,7 @@ fn with_startup_context(servers: io::Result<Servers>) -> anyhow::Result<Servers>
 
 /// This project's servers.
 pub(crate) struct RaftlabCluster {
-    servers: Servers,
+    pub(crate) servers: Servers,
     peers: Vec<String>,
     http: Vec<String>,
     etcd: Vec<String>,
@@ -145,6 +145,50 @@ impl RaftlabCluster {
         let executable = env::current_exe().context("cannot determine the path of this program")?;
         let target = executable.ancestors().nth(3).unwrap_or(Path::new("."));
         Ok(target.join("dist").join("kvserver").with_extension(env::consts::EXE_EXTENSION))
+    }
+
+    /// Starts `count` servers, whose command lines begin with `first_arguments`.
+    pub(crate) fn start_with(
+        program: &Path,
+        folder: &Path,
+        count: usize,
+        first_arguments: &[&str],
+    ) -> anyhow::Result<RaftlabCluster> {
+        let mut peers = allocate_addresses(3 * count)?;
+        let etcd = peers.split_off(2 * count);
+        let http = peers.split_off(count);
+        let mut settings = "cluster:\n  nodes:\n".to_owned();
+        for (number, (peer, http)) in (1..).zip(peers.iter().zip(&http)) {
+            settings +=
+                &format!("    - {{id: s{number}, address: \"{peer}\", http: \"{http}\"}}\n");
+        }
+        let data = folder.display().to_string().replace('\'', "''");
+        settings += &format!("storage:\n  data: '{data}'\n");
+        let file = folder.join("cluster.yaml");
+        fs::write(&file, settings).with_context(|| format!("cannot write {}", file.display()))?;
+        let command_for = |number: usize| {
+            let file = file.display().to_string();
+            let id = format!("s{number}");
+            let etcd = &etcd[number - 1];
+            let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
+            (program.to_owned(), [arguments(first_arguments), arguments(&options)].concat())
+        };
+        let servers =
+            with_startup_context(Servers::start((1..=count).map(command_for).collect(), folder))?;
+        let mut raftlab = RaftlabCluster { servers, peers, http, etcd, token: None };
+        wait_for_first_write(&mut raftlab)?;
+        Ok(raftlab)
+    }
+
+    /// Returns a store that uses the etcd protocol.
+    pub(crate) fn etcd(&self) -> Etcd {
+        let token = self.token.as_ref().map(|token| token.0.parse().expect("a token is ASCII"));
+        Etcd { token, ..etcd(&self.etcd) }
+    }
+
+    /// Returns a store that uses HTTP. It cannot log in.
+    pub(crate) fn http(&self) -> Http {
+        Http { servers: self.http.clone(), timeout: TIMEOUT }
     }
 
     /// Returns the addresses of the servers.
@@ -212,32 +256,7 @@ impl Side for RaftlabCluster {
     const PROTOCOLS: &'static [Protocol] = &[Protocol::Etcd, Protocol::Own, Protocol::Http];
 
     fn start(program: &Path, folder: &Path) -> anyhow::Result<RaftlabCluster> {
-        let mut peers = allocate_addresses(3 * SERVER_COUNT)?;
-        let etcd = peers.split_off(2 * SERVER_COUNT);
-        let http = peers.split_off(SERVER_COUNT);
-        let mut settings = "cluster:\n  nodes:\n".to_owned();
-        for (number, (peer, http)) in (1..).zip(peers.iter().zip(&http)) {
-            settings +=
-                &format!("    - {{id: s{number}, address: \"{peer}\", http: \"{http}\"}}\n");
-        }
-        let data = folder.display().to_string().replace('\'', "''");
-        settings += &format!("storage:\n  data: '{data}'\n");
-        let file = folder.join("cluster.yaml");
-        fs::write(&file, settings).with_context(|| format!("cannot write {}", file.display()))?;
-        let command_for = |number: usize| {
-            let file = file.display().to_string();
-            let id = format!("s{number}");
-            let etcd = &etcd[number - 1];
-            let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
-            (program.to_owned(), [arguments(&RUN_ARGS), arguments(&options)].concat())
-        };
-        let servers = with_startup_context(Servers::start(
-            (1..=SERVER_COUNT).map(command_for).collect(),
-            folder,
-        ))?;
-        let mut raftlab = RaftlabCluster { servers, peers, http, etcd, token: None };
-        wait_for_first_write(&mut raftlab)?;
-        Ok(raftlab)
+        RaftlabCluster::start_with(program, folder, SERVER_COUNT, &RUN_ARGS)
     }
 
     fn require_login(&mut self) -> anyhow::Result<()> {
@@ -295,18 +314,9 @@ impl Side for RaftlabCluster {
 
     fn speed(&mut self, case: BenchCase, time: Duration) -> anyhow::Result<Speed> {
         match case.protocol {
-            Protocol::Etcd => {
-                let token = self
-                    .token
-                    .as_ref()
-                    .map(|token| token.0.parse().expect("a token is ASCII text"));
-                etcd_speed(Etcd { token, ..etcd(&self.etcd) }, &self.servers, case, time)
-            }
+            Protocol::Etcd => etcd_speed(self.etcd(), &self.servers, case, time),
             Protocol::Own => speed(&self.store(), &self.servers, case, time),
-            Protocol::Http => {
-                let http = Http { servers: self.http.clone(), timeout: TIMEOUT };
-                speed(&http, &self.servers, case, time)
-            }
+            Protocol::Http => speed(&self.http(), &self.servers, case, time),
         }
     }
 

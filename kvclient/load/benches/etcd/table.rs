@@ -19,7 +19,7 @@ pub(crate) fn machine_load() -> String {
 }
 
 /// Returns the median over all rounds.
-fn median<T>(rounds: &[T], value_of: impl Fn(&T) -> f64) -> f64 {
+pub(crate) fn median<T>(rounds: &[T], value_of: impl Fn(&T) -> f64) -> f64 {
     let mut values: Vec<f64> = rounds.iter().map(value_of).collect();
     values.sort_by(f64::total_cmp);
     match values.len() {

@@ -1,7 +1,7 @@
 //! Watchers on a single key, set up the way etcd's client does it: many per stream, and several
 //! streams per server.
 
-use crate::grpc::{Etcd, Sender, encode_embedded, message};
+use crate::grpc::{Etcd, EtcdClient, encode_embedded};
 use crate::processes::Servers;
 use crate::proto;
 use crate::speed::Speed;
@@ -9,7 +9,6 @@ use anyhow::{Context, anyhow};
 use kv_load::{Client, Store};
 use raftlab_types::KvCall;
 use std::cell::Cell;
-use std::io::Cursor;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -29,32 +28,15 @@ struct ReceivedEvents {
 }
 
 /// Creates several watchers on one stream and runs them until the future is dropped.
-async fn watch(
-    sender: Sender,
-    request: http::Request<()>,
-    received: Rc<ReceivedEvents>,
-) -> Result<(), h2::Error> {
-    let (response, mut requests) = sender.ready().await?.send_request(request, false)?;
-    let create = message(&[(1, &encode_embedded(&[(1, KEY.as_bytes())]))]);
-    for _ in 0..WATCHERS_PER_STREAM {
-        requests.send_data(Cursor::new(create.clone()), false)?;
-    }
-    let mut body = response.await?.into_body();
-    let mut pending = Vec::new();
-    while let Some(chunk) = body.data().await {
-        let chunk = chunk?;
-        pending.extend_from_slice(&chunk);
-        body.flow_control().release_capacity(chunk.len())?;
-        while let Some(length) = pending.get(1..5) {
-            let end = 5 + length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-            let Some(frame) = pending.get(5..end) else { break };
-            received.created.set(received.created.get() + proto::uint(frame, 3) as usize);
-            received.events.set(received.events.get() + proto::count(frame, 11));
-            pending.drain(..end);
-        }
+async fn watch(client: EtcdClient, received: Rc<ReceivedEvents>) -> anyhow::Result<()> {
+    let requests = vec![encode_embedded(&[(1, KEY.as_bytes())]); WATCHERS_PER_STREAM];
+    let mut stream = client.watch(&requests).await?;
+    received.created.set(received.created.get() + WATCHERS_PER_STREAM);
+    loop {
         received.notify.notify_one();
+        let count = proto::count(stream.next().await?, 11);
+        received.events.set(received.events.get() + count);
     }
-    Ok(())
 }
 
 /// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts
@@ -70,12 +52,7 @@ pub(crate) async fn watchers(
     // Each of these clients has its own connection.
     let store = Etcd { share: 1, ..store };
     for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await? {
-        let sender = client.sender().await?;
-        streams.spawn_local(watch(
-            sender,
-            client.request("etcdserverpb.Watch/Watch"),
-            received.clone(),
-        ));
+        streams.spawn_local(watch(client, received.clone()));
     }
     let has_reached = |count: &Cell<usize>, expected| count.get() >= expected;
     let max_wait = Duration::from_secs(20);
