@@ -37,8 +37,8 @@ pub enum AuthChange {
     RevokePermission { role: String, keys: Keys },
 }
 
-/// The users who have each role, so that deleting a role does not visit the others. Snapshots do not
-/// contain it, so it is built when it is first needed.
+/// The users who have each role, so that deleting a role does not visit the others. Snapshots do
+/// not contain it, so it is built when it is first needed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoleHolders(Option<BTreeMap<String, BTreeSet<String>>>);
 
