@@ -1,10 +1,8 @@
 //! Linux with the GNU C library. The linker prefers the functions defined here over the library's
 //! functions of the same name.
 
-use crate::kernel::{FATAL_SIGNALS, UPTIME, epoch, futex_deadline};
-use crate::state::{
-    Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed,
-};
+use crate::kernel::{FATAL_SIGNALS, forbids_blocking, futex_deadline, on_stop, virtual_time};
+use crate::state::{Misuse, STATE, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
 use libc::{
     c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
 };
@@ -41,27 +39,14 @@ macro_rules! real {
     }};
 }
 
-fn forbids_blocking(state: &State) -> bool {
-    state.enabled.get() && state.blocking_forbidden.get()
-}
-
 // SAFETY (for all functions below): the signatures match the library's, and the caller's guarantees
 // are passed on.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
-    let base = match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(epoch()),
-        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => Some(UPTIME),
-        libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_BOOTTIME => Some(UPTIME),
-        _ => None,
-    };
-    let now = STATE.with(|state| state.enabled.get().then(|| state.now.get()));
-    match (base, now) {
-        (Some(base), Some(now)) => {
-            let seconds = (base + now / 1_000_000_000) as libc::time_t;
-            let nanoseconds = (now % 1_000_000_000) as c_long;
+    match virtual_time(clock) {
+        Some(now) => {
             // SAFETY: the caller provides a valid pointer to a `timespec`.
-            unsafe { time.write(timespec { tv_sec: seconds, tv_nsec: nanoseconds }) };
+            unsafe { time.write(now) };
             0
         }
         // SAFETY: guaranteed by the caller.
@@ -275,14 +260,6 @@ impl ThreadMonitor {
         unsafe {
             libc::syscall(libc::SYS_tgkill, libc::getpid(), self.thread as c_int, libc::SIGURG)
         };
-    }
-}
-
-extern "C" fn on_stop(_: c_int) {
-    // The report allocates memory, which is impossible inside the allocator. The monitor will send
-    // another signal.
-    if STATE.with(|state| state.enabled.get() && !state.in_allocator.get()) {
-        park_forever(Stuck::Loop);
     }
 }
 

@@ -39,10 +39,15 @@ struct Proxy {
     waits: RefCell<BTreeMap<WaitId, Wait>>,
     /// The waits that have been woken since the last request.
     woken: Arc<Mutex<Vec<WaitId>>>,
-    /// The name and result of the last observation, unless the guest has run since.
-    observation: RefCell<Option<(&'static str, Rc<[u8]>)>>,
+    /// The last observation, unless the guest has run since.
+    observation: RefCell<Option<Observation>>,
     audit: RefCell<Audit>,
     synced_bytes: Cell<u64>,
+}
+
+struct Observation {
+    function: &'static str,
+    result: Rc<[u8]>,
 }
 
 enum Task {
@@ -145,9 +150,10 @@ impl Remote {
     }
 
     pub(super) fn observe(&self, function: &'static str) -> Rc<[u8]> {
-        let known = self.0.observation.take().filter(|(name, _)| *name == function);
-        let result = known.map_or_else(|| self.call(function, Vec::new()).into(), |known| known.1);
-        self.0.observation.replace(Some((function, result.clone())));
+        let known = self.0.observation.take().filter(|known| known.function == function);
+        let result =
+            known.map_or_else(|| self.call(function, Vec::new()).into(), |known| known.result);
+        self.0.observation.replace(Some(Observation { function, result: result.clone() }));
         result
     }
 
