@@ -15,12 +15,12 @@ mod lab6a;
 mod lab6b;
 mod lab6c;
 mod outages;
+pub(crate) mod programs;
 mod script;
 mod steps;
 mod world;
 
 pub(crate) mod kit;
-pub(crate) mod programs;
 
 use crate::check::DESIGN;
 use scenario::Scenario;
