@@ -4,7 +4,6 @@
 mod cost;
 mod disk;
 mod processes;
-pub(crate) mod programs;
 mod servers;
 
 pub(crate) use processes::with_process_tests;

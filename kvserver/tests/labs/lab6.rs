@@ -15,7 +15,6 @@ mod lab6a;
 mod lab6b;
 mod lab6c;
 mod outages;
-pub(crate) mod programs;
 mod script;
 mod steps;
 mod world;

@@ -1,5 +1,8 @@
-//! The servers and clients of labs 1 and 3, as [`Program`]s. Only this module and those of the same
-//! name in labs 5 and 6 may call students' code, or decode a type that students can change.
+//! The servers and clients of labs 1 and 3, as [`Program`]s. Only this module and its submodules,
+//! which serve labs 5 and 6, may call students' code, or decode a type that students can change.
+
+pub(crate) mod recovery;
+pub(crate) mod shards;
 
 use kvclient::protocol::{KvCall, KvOutcome, Op, SERVICE};
 use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
@@ -26,7 +29,7 @@ pub(crate) const RAFT: &str = "raft";
 /// Everything that can run in a process of its own.
 pub(crate) static PROGRAMS: Programs = Programs {
     services: &[RAFT, SERVICE, GROUP_SERVICE, LAYOUT_SERVICE],
-    entries: &[ENTRIES, crate::lab5::programs::ENTRIES, crate::lab6::programs::ENTRIES],
+    entries: &[ENTRIES, recovery::ENTRIES, shards::ENTRIES],
     // A table of lab 3A steps Raft's cores.
     fallback: || {
         let mut core = CoreServer::default();

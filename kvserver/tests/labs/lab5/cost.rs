@@ -2,7 +2,7 @@
 //! millions of batches.
 
 use super::disk::Disk;
-use super::programs::{Cost, MEASURE};
+use crate::programs::recovery::{Cost, MEASURE};
 use raft_wal::specimen::long_log;
 use scenario::{ScenarioResult, unmet};
 

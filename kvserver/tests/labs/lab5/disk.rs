@@ -1,6 +1,6 @@
 //! The result of recovering a disk, and the checks on it.
 
-use super::programs::{RECOVER, RecoveryResult, START};
+use crate::programs::recovery::{RECOVER, RecoveryResult, START};
 use labrpc::Host;
 use labrpc_sim::{Sim, Stream};
 use raft::core::Server;

@@ -3,9 +3,9 @@
 use super::DESIGN;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
-use super::programs::{CLOSE, OVERWRITE};
 use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::design_violation;
+use crate::programs::shards::{CLOSE, OVERWRITE};
 use kvclient::shards::{Change, GroupId, Layout, SHARDS, ShardConfig};
 use scenario::{Run, Scenario, ScenarioResult};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! The clients of a scenario.
 
 use super::DESIGN;
-use super::programs::START_ROUTER;
 use super::world::World;
 use crate::client::RawClient;
+use crate::programs::shards::START_ROUTER;
 use crate::repeats::Store;
 use kvclient::protocol::{KvCall, KvOutcome, Response, Server};
 use kvclient::remote::until;

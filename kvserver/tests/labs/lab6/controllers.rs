@@ -2,45 +2,20 @@
 
 use super::gate::{Gate, Quota};
 use super::lab6a::names;
-use super::programs::{CONTROL, REPEAT};
 use super::world::World;
 use crate::check::design_violation;
+pub(super) use crate::programs::shards::Task;
+use crate::programs::shards::{CONTROL, REPEAT};
 use kvclient::shards::{Change, GroupId, ShardConfig};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Node};
 use scenario::{Expectation, ScenarioResult};
-use serde::{Deserialize, Serialize};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::rc::Rc;
 
 /// How long a controller may take once all groups are running, in virtual milliseconds.
 const CHANGE_MS: u64 = 30_000;
-
-/// What a controller is asked to do.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Task {
-    /// Lab 6B: carry out a change as the only controller.
-    Alone(Change),
-    Reconfigure(Change),
-    TakeOver,
-}
-
-impl Task {
-    pub(super) fn change(&self) -> Option<&Change> {
-        match self {
-            Task::Alone(change) | Task::Reconfigure(change) => Some(change),
-            Task::TakeOver => None,
-        }
-    }
-}
-
-impl fmt::Display for Task {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.change().map_or("take over".to_owned(), Change::to_string).fmt(f)
-    }
-}
 
 /// A controller that is working in the background.
 #[derive(Clone)]

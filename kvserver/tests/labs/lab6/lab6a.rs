@@ -3,9 +3,9 @@
 use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{GRACE, Workload, append, get};
-use super::programs::{REBALANCE, START_ADMINISTRATOR};
 use super::world::{G1, G2, G3, Setup, config, simulate};
 use crate::check::design_violation;
+use crate::programs::shards::{REBALANCE, START_ADMINISTRATOR};
 use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig};
 use labrpc::schema::Node;
 use scenario::{Run, Scenario, ScenarioResult, unmet};

@@ -3,11 +3,11 @@
 //! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
 
 use super::gate::{Gate, GatedWire, SentCommands};
-use super::programs::{
+use crate::check::design_violation;
+use crate::programs::shards::{
     Administrator, CLOSE, GroupSettings, OVERWRITE, START_ADMINISTRATOR, START_GROUP_SERVER,
     START_STORE, STEP_NAME, STORED,
 };
-use crate::check::design_violation;
 use crate::programs::{self, RunningServer, ServerSettings};
 use kvclient::shards::protocol::GROUP_SERVICE;
 use kvclient::shards::{Directory, GroupId, Layout, SHARDS, ShardConfig};

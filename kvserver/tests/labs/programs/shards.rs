@@ -1,7 +1,6 @@
 //! The servers, clients and controllers of lab 6, as programs.
 
-use super::controllers::Task;
-use crate::programs::{
+use super::{
     ClientProgram, OperationResult, Operator, Replicated, ServerSettings, client_id,
     serve_replicated,
 };
@@ -9,8 +8,8 @@ use kvclient::Patience;
 use kvclient::protocol::{KvCall, SERVICE, Server};
 use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpcRequest, LAYOUT_SERVICE, variant_name};
 use kvclient::shards::{
-    ConfigStore, Controller, Directory, GroupId, Groups, Layout, Network, ShardClient, ShardConfig,
-    rebalance,
+    Change, ConfigStore, Controller, Directory, GroupId, Groups, Layout, Network, ShardClient,
+    ShardConfig, rebalance,
 };
 use kvserver::handlers;
 use kvserver::shards::{ConfigServer, GroupServer};
@@ -19,6 +18,7 @@ use scenario::program::{AsyncFunction, Entry, Environment, Function, Start};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::fmt;
 use std::rc::Rc;
 
 pub(crate) const ENTRIES: &[&dyn Entry] = &[
@@ -41,7 +41,7 @@ fn network(node: &Environment, directory: Directory) -> Network {
 
 // ---- Servers ------------------------------------------------------------------------------------
 
-pub(super) const START_STORE: Start<ConfigServer, Server> = Start {
+pub(crate) const START_STORE: Start<ConfigServer, Server> = Start {
     name: "start the configuration server",
     run: |node, me| {
         let store = ConfigServer::start(node.host.clone(), me);
@@ -51,11 +51,11 @@ pub(super) const START_STORE: Start<ConfigServer, Server> = Start {
     },
 };
 
-pub(super) const STORED: Function<ConfigServer, (), Option<Layout>> =
+pub(crate) const STORED: Function<ConfigServer, (), Option<Layout>> =
     Function { name: "stored layout", run: |store, ()| store.stored() };
 
 /// Returns the name of the step in an encoded command. Any program could; this one always runs.
-pub(super) const STEP_NAME: Function<ConfigServer, Vec<u8>, Option<String>> = Function {
+pub(crate) const STEP_NAME: Function<ConfigServer, Vec<u8>, Option<String>> = Function {
     name: "step name",
     run: |_, bytes| {
         decode(&bytes).ok().map(|GroupRpcRequest::Command { command }| variant_name(&command.step))
@@ -63,14 +63,14 @@ pub(super) const STEP_NAME: Function<ConfigServer, Vec<u8>, Option<String>> = Fu
 };
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct GroupSettings {
-    pub(super) directory: Directory,
-    pub(super) group: GroupId,
-    pub(super) initial_config: ShardConfig,
-    pub(super) server: ServerSettings,
+pub(crate) struct GroupSettings {
+    pub(crate) directory: Directory,
+    pub(crate) group: GroupId,
+    pub(crate) initial_config: ShardConfig,
+    pub(crate) server: ServerSettings,
 }
 
-pub(super) const START_GROUP_SERVER: Start<Replicated, GroupSettings> = Start {
+pub(crate) const START_GROUP_SERVER: Start<Replicated, GroupSettings> = Start {
     name: "start a group's server",
     run: |node, GroupSettings { directory, group, initial_config, server }| {
         let network = network(&node, directory);
@@ -100,7 +100,7 @@ impl Operator for ShardClient {
     }
 }
 
-pub(super) const START_ROUTER: Start<ClientProgram, (Directory, Layout, Patience)> = Start {
+pub(crate) const START_ROUTER: Start<ClientProgram, (Directory, Layout, Patience)> = Start {
     name: "start a router",
     run: |node, (directory, layout, patience)| {
         let id = client_id(&*node.host);
@@ -110,13 +110,13 @@ pub(super) const START_ROUTER: Start<ClientProgram, (Directory, Layout, Patience
 };
 
 /// A node that changes the layout: as a controller, or directly.
-pub(super) struct Administrator {
+pub(crate) struct Administrator {
     network: Network,
     groups: Groups,
     store: RefCell<Option<ConfigStore>>,
 }
 
-pub(super) const START_ADMINISTRATOR: Start<Administrator, Directory> = Start {
+pub(crate) const START_ADMINISTRATOR: Start<Administrator, Directory> = Start {
     name: "start an administrator",
     run: |node, directory| {
         let network = network(&node, directory);
@@ -124,11 +124,35 @@ pub(super) const START_ADMINISTRATOR: Start<Administrator, Directory> = Start {
     },
 };
 
-pub(super) const REBALANCE: Function<Administrator, (ShardConfig, BTreeSet<GroupId>), ShardConfig> =
+pub(crate) const REBALANCE: Function<Administrator, (ShardConfig, BTreeSet<GroupId>), ShardConfig> =
     Function { name: "rebalance", run: |_, (old, groups)| rebalance(&old, &groups) };
 
+/// What a controller is asked to do.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Task {
+    /// Lab 6B: carry out a change as the only controller.
+    Alone(Change),
+    Reconfigure(Change),
+    TakeOver,
+}
+
+impl Task {
+    pub(crate) fn change(&self) -> Option<&Change> {
+        match self {
+            Task::Alone(change) | Task::Reconfigure(change) => Some(change),
+            Task::TakeOver => None,
+        }
+    }
+}
+
+impl fmt::Display for Task {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.change().map_or("take over".to_owned(), Change::to_string).fmt(f)
+    }
+}
+
 /// Runs a controller. Only one that takes over returns a configuration.
-pub(super) const CONTROL: AsyncFunction<Administrator, Task, Option<ShardConfig>> = AsyncFunction {
+pub(crate) const CONTROL: AsyncFunction<Administrator, Task, Option<ShardConfig>> = AsyncFunction {
     name: "control",
     run: |administrator, task| {
         Box::pin(async move {
@@ -146,7 +170,7 @@ pub(super) const CONTROL: AsyncFunction<Administrator, Task, Option<ShardConfig>
 };
 
 /// Stores these layouts, one after the other.
-pub(super) const OVERWRITE: AsyncFunction<Administrator, Vec<Layout>, ()> = AsyncFunction {
+pub(crate) const OVERWRITE: AsyncFunction<Administrator, Vec<Layout>, ()> = AsyncFunction {
     name: "overwrite the layout",
     run: |administrator, layouts| {
         Box::pin(async move {
@@ -161,13 +185,13 @@ pub(super) const OVERWRITE: AsyncFunction<Administrator, Vec<Layout>, ()> = Asyn
 };
 
 /// Stops the client that has overwritten the layout.
-pub(super) const CLOSE: Function<Administrator, (), ()> = Function {
+pub(crate) const CLOSE: Function<Administrator, (), ()> = Function {
     name: "close the store",
     run: |administrator, ()| administrator.store.take().into_iter().for_each(ConfigStore::close),
 };
 
 /// Sends an encoded command to a group.
-pub(super) const REPEAT: AsyncFunction<Administrator, (GroupId, Vec<u8>), ()> = AsyncFunction {
+pub(crate) const REPEAT: AsyncFunction<Administrator, (GroupId, Vec<u8>), ()> = AsyncFunction {
     name: "repeat a command",
     run: |administrator, (group, bytes)| {
         Box::pin(async move {

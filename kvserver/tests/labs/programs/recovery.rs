@@ -10,19 +10,19 @@ use serde_bytes::ByteBuf;
 
 pub(crate) const ENTRIES: &[&dyn Entry] = &[&START, &RECOVER, &MEASURE];
 
-pub(super) const START: Start<(), ()> = Start { name: "start a recovery", run: |_, ()| () };
+pub(crate) const START: Start<(), ()> = Start { name: "start a recovery", run: |_, ()| () };
 
 /// The result of recovering a disk.
 #[derive(Serialize, Deserialize)]
-pub(super) struct RecoveryResult {
+pub(crate) struct RecoveryResult {
     /// The accepted batches: their numbers and records.
-    pub(super) accepted_batches: Vec<(u64, ByteBuf)>,
-    pub(super) result: Result<(), Damage>,
-    pub(super) tail: Tail,
+    pub(crate) accepted_batches: Vec<(u64, ByteBuf)>,
+    pub(crate) result: Result<(), Damage>,
+    pub(crate) tail: Tail,
 }
 
 /// Recovers these segments. If there is a number, the records in that batch are rejected.
-pub(super) const RECOVER: Function<(), (Vec<Segment>, Option<u64>), RecoveryResult> = Function {
+pub(crate) const RECOVER: Function<(), (Vec<Segment>, Option<u64>), RecoveryResult> = Function {
     name: "recover",
     run: |(), (segments, invalid_batch)| {
         let mut accepted_batches = Vec::new();
@@ -42,13 +42,13 @@ pub(super) const RECOVER: Function<(), (Vec<Segment>, Option<u64>), RecoveryResu
 
 /// What a recovery has cost.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Cost {
+pub(crate) struct Cost {
     /// How many times it read a batch.
-    pub(super) reads: u64,
-    pub(super) allocated_bytes: u64,
+    pub(crate) reads: u64,
+    pub(crate) allocated_bytes: u64,
 }
 
-pub(super) const MEASURE: Function<(), Vec<Segment>, Cost> = Function {
+pub(crate) const MEASURE: Function<(), Vec<Segment>, Cost> = Function {
     name: "measure a recovery",
     run: |(), segments| {
         let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
