@@ -72,7 +72,7 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
          and {other_traces} only another trace.",
         changes.len()
     );
-    Ok(ExitCode::from(u8::from(other_verdicts > 0)))
+    Ok(ExitCode::from(u8::from(other_verdicts > 0 || runs == 0)))
 }
 
 /// Runs the scenarios of the edited parts, and repeats a sample of the failing and of the passing

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
-/// It is next to the other judge.
+/// The file name of the service's judge, which is in the same folder as lab 2's.
 pub(crate) const SERVICE_JUDGE_FILE: &str = "service-judge";
 const TESTS_FILE: &str = "tests.json";
 
