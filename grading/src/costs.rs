@@ -13,12 +13,10 @@ const HALF_LAB_POINTS: f64 = 50.0;
 const INTRODUCTION: &str = "
 ## What a bug costs
 
-Each lab is worth 100 points. A bug is listed under the first part in which a test fails, with the points that it costs in that lab
-under [the default rubric](../labs/book/instructors/points.md#points). These are lower bounds: each bug ran with as many seeds as it took
-to catch it, usually one. A bug that breaks every election or every read fails most tests, and so does one in the kit's own code,
-where a few are planted to test the judge.
+Each lab is worth 100 points under [the default rubric](../labs/book/instructors/points.md#points). A planted bug is listed under the first
+lab in which a test fails. The costs are lower bounds, because each bug ran only with as many seeds as it took to catch it.
 
-| part | bugs | median cost | bugs that cost more than half of the lab |
+| lab | bugs | median cost | bugs that cost more than half of the lab |
 |---|---:|---:|---:|
 ";
 
@@ -49,37 +47,36 @@ pub fn by_part(tests: &[Listed], findings: &[Finding]) -> BTreeMap<String, f64> 
     costs
 }
 
-/// Returns the bugs of each part with their costs, the cheapest first.
-fn group_by_part<'a>(
+/// Returns the bugs of each lab with their costs, the cheapest first.
+fn group_by_lab<'a>(
     mutants: impl Iterator<Item = &'a MutantResult>,
 ) -> BTreeMap<&'a str, Vec<(f64, &'a str)>> {
-    let mut parts: BTreeMap<&str, Vec<(f64, &str)>> = BTreeMap::new();
+    let mut labs: BTreeMap<&str, Vec<(f64, &str)>> = BTreeMap::new();
     for mutant in mutants {
         let Some(first) = mutant.costs.keys().next() else { continue };
         let lab_costs = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
-        parts
-            .entry(first)
+        labs.entry(lab(first))
             .or_default()
             .push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
     }
-    for bugs in parts.values_mut() {
+    for bugs in labs.values_mut() {
         bugs.sort_by(|left, right| left.0.total_cmp(&right.0).then(left.1.cmp(right.1)));
     }
-    parts
+    labs
 }
 
 /// Returns the section, or an empty string if no cost is known.
 pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
-    let parts = group_by_part(mutants);
-    if parts.is_empty() {
+    let labs = group_by_lab(mutants);
+    if labs.is_empty() {
         return String::new();
     }
     let mut table = INTRODUCTION.to_owned();
-    for (part, bugs) in parts {
+    for (lab, bugs) in labs {
         let expensive_count = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
         let _ = writeln!(
             table,
-            "| {part} | {} | {} | {expensive_count} |",
+            "| {lab} | {} | {} | {expensive_count} |",
             bugs.len(),
             format_points(bugs[bugs.len() / 2].0)
         );
@@ -90,9 +87,9 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
 /// Returns the cost of each bug.
 pub(crate) fn list<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
     let mut text = "The points that each bug costs:\n\n".to_owned();
-    for (part, bugs) in group_by_part(mutants) {
+    for (lab, bugs) in group_by_lab(mutants) {
         let costs: Vec<String> = bugs.iter().map(|(cost, id)| format!("`{id}` {cost}")).collect();
-        let _ = writeln!(text, "- **{part}:** {}", costs.join(", "));
+        let _ = writeln!(text, "- **{lab}:** {}", costs.join(", "));
     }
     text
 }

@@ -8,7 +8,6 @@
 
 use crate::attempt::{self, Limits};
 use crate::json_lines::{Finding, Luck, Observation};
-use crate::results::MutantResult;
 use labs::error::CliError;
 use labs::run::Suite;
 use labs::targets::Binary;
@@ -102,25 +101,4 @@ pub(crate) fn totals<'a>(outcomes: impl Iterator<Item = &'a Luck>) -> Option<Str
             write!(text, ", each of {sets} disjoint sets of {seeds} seeds catches {}", same.len());
     }
     (total > 0).then(|| format!("{text}, and luck decides for {missed}."))
-}
-
-/// Returns the section of `grading/POWER.md`, or an empty string if no mutant has been checked.
-pub(crate) fn section(mutants: &[&MutantResult], width: usize) -> String {
-    let Some(mut text) = totals(mutants.iter().filter_map(|mutant| mutant.luck.as_ref())) else {
-        return String::new();
-    };
-    let unchecked = mutants.iter().filter(|mutant| mutant.is_caught() && mutant.luck.is_none());
-    if let count @ 1.. = unchecked.count() {
-        let _ = write!(text, " Another {count} have not been checked.");
-    }
-
-    let mut list = String::new();
-    for mutant in mutants {
-        if let Some(miss) = mutant.luck.as_ref().and_then(Luck::describe_miss) {
-            let _ = writeln!(list, "- `{}`: {} **{miss}**", mutant.id, mutant.description);
-        }
-    }
-    let separator = if list.is_empty() { "" } else { "\n" };
-    let text = textwrap::fill(&text, width);
-    format!("\n## Do the seeds matter?\n\n{text}\n{separator}{list}")
 }

@@ -6,11 +6,10 @@
 
 use crate::bench::Course;
 use crate::cli::PageArguments;
-use crate::corpus::DEFAULT_PACKAGE;
+use crate::corpus::{MUTANTS_DIR, VARIANTS_DIR};
 use crate::costs;
 use crate::generated::summary::Summary;
 use crate::json_lines::{MutantVerdict, VariantVerdict};
-use crate::luck;
 use crate::results::{self, Batch, MutantResult, Results, ResultsByPackage, VariantResult};
 use indicatif::HumanCount;
 use labs::error::CliError;
@@ -95,171 +94,180 @@ fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The figures in this text and in [`CONCLUSION`] are not in the results, because no command can
+/// repeat an experiment with bugs that the tests have not seen, or with readers.
 const INTRODUCTION: &str = "\
 # What the graded tests catch
 
-Tests must catch bugs and accept correct code. To measure both, they run against bugs that are planted in the reference solution one
-at a time (`grading/mutants`), against correct alternatives (`grading/variants`), and against the reference itself with many seeds. The
-planted bugs and the alternatives are model-written, mostly by models that knew the tests. A bug counts as caught if it costs points.
+A bug counts as caught if it costs points. All bugs are planted in the reference solution, one at a time.
 
-`cargo kit page` generates this page from `grading/results`. The results apply to the commits listed here; the code may be newer.
+## Bugs that the tests had not seen
 
+A model that had not read the tests took 20 bugs from the fix commits of other implementations, and planted them (`grading/mutants`, 1201
+to 1220). **All 20 cost points before any test was changed**, 19 of them in their own lab. Earlier versions of the tests missed 2 of 20 and
+5 of 16 such bugs, so expect some misses.
+
+## Known bugs and correct code
+
+The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. Generated bugs are
+small mutations, such as a different comparison or a removed statement; `grading/harmless.toml` explains those that do not count.
+
+| check | result | command |
+|---|---:|---|
 ";
 
-const COMMANDS_SECTION: &str = "
-## Try it yourself
-
-| to see | run |
-|---|---|
-| which scenarios catch a bug | `cargo kit mutants --only 15` |
-| what every bug costs, and which rules catch them | `cargo kit page --package raft` |
-| whether a bug costs points with other seeds | `cargo kit mutants --only 15 --seed-sets 10` |
-| the report that a student would read | `cargo kit reports --only 15` |
-| what [the adversary](ADVERSARY.md) catches alone | `cargo kit mutants --scenario adversary` |
-| a correct alternative pass | `cargo kit variants --only small-chunks --seeds 10` |
-| the reference pass | `cargo labs soak lab2a --seeds 100` |
-| which tests catch each small mutation | `cargo kit generated --only lab2a` |
-| this page with new results | `cargo kit mutants --seed-sets 10 --format json > target/mutants.jsonl`, then `cargo kit page --matrix target/mutants.jsonl` |
-";
-
-/// No command measures this, so it is not in the results.
-const REPORTS_SECTION: &str = "
+const CONCLUSION: &str = "
 ## Do the reports name the cause?
 
 Language models that knew Raft but had not seen the code read the first report of each of 270 planted bugs, and named the cause. Another
-model compared their answers with the bugs (model-labelled). Depending on the readers, 89 % to 91 % were right.
-Most wrong answers name another bug with the same symptom. `cargo kit mutants --format json` prints these reports.
+model compared their answers with the bugs (model-labelled). Depending on the readers, 89 % to 91 % were right. Most wrong answers name
+another bug with the same symptom.
+
+## Repeat a measurement
+
+`cargo kit page` generates this page from `grading/results` and `grading/generated.json`, which record the commit of each result. To store
+new ones, run a command with `--format json`, and pass its output to `cargo kit page`. `cargo kit page --package raft` lists what each bug
+costs, and `cargo kit mutants --scenario adversary` what [the adversary](../labs/book/src/adversary.md) catches alone. It misses bugs that
+need several rare events in a row, or that only waste time; scripts and tables catch those.
 ";
 
 /// Returns the whole page.
 pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
-    let first = all_results.get_key_value(DEFAULT_PACKAGE).into_iter();
-    let packages: Vec<_> = first
-        .chain(all_results.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE))
-        .collect();
+    let mut results = Results::default();
+    for package in all_results.values().cloned() {
+        results.mutants.extend(package.mutants);
+        results.variants.extend(package.variants);
+        results.soak.extend(package.soak);
+    }
+    let mutants = flatten_batches(&results.mutants);
+
     let mut page = INTRODUCTION.to_owned();
-    page.push_str(
-        "| package | bugs caught | alternatives accepted | failed reference runs |\n\
-         |---|---:|---:|---:|\n",
-    );
-    for (package, results) in &packages {
-        let (caught, total) = count_found(results);
-        let variants = flatten_batches(&results.variants);
-        let accepted =
-            variants.iter().filter(|variant| variant.verdict == VariantVerdict::Passed).count();
-        let runs: u64 =
-            flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.runs).sum();
-        let failed: u64 =
-            flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.failed).sum();
-        let variant_count = variants.len();
-        let labs = labs(results);
-        let runs = HumanCount(runs);
-        let _ = writeln!(
-            page,
-            "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | \
-             {failed} of {runs} |"
-        );
+    for Figure { check, count, total, command } in figures(&results, generated) {
+        let [count, total] = [count, total].map(|number| HumanCount(number as u64));
+        let _ = writeln!(page, "| {check} | {count} of {total} | `{command}` |");
     }
-    page.push_str(&unmeasured_note(all_results, files));
-    page.push_str(&generated.section());
-    page.push_str(REPORTS_SECTION);
-    let mutants: Vec<&MutantResult> =
-        all_results.values().flat_map(|results| flatten_batches(&results.mutants)).collect();
-    page.push_str(&costs::section(mutants.iter().copied()));
-    page.push_str(&luck::section(&mutants, WIDTH));
-    for (package, results) in packages {
-        let _ = write!(page, "\n{}", summary(package, results));
-    }
-    page + COMMANDS_SECTION
+    page += &unmeasured_note(&results, files);
+    page += &exceptions(&results);
+    page + &costs::section(mutants.into_iter()) + CONCLUSION
 }
 
-/// Returns a paragraph that says how many mutants and variants the table does not cover.
-fn unmeasured_note(all_results: &ResultsByPackage, files: &Files) -> String {
-    let mutants = all_results.values().flat_map(|results| flatten_batches(&results.mutants));
-    let variants = all_results.values().flat_map(|results| flatten_batches(&results.variants));
-    let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();
-    let measured_variants: BTreeSet<&String> = variants.map(|variant| &variant.id).collect();
-    let count_files = |folder| {
-        files.keys().filter(|path| path.starts_with(folder) && path.ends_with(".toml")).count()
+/// A row of the page's first table.
+struct Figure {
+    check: &'static str,
+    count: usize,
+    total: usize,
+    command: &'static str,
+}
+
+fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
+    let figure = |check, count, total, command| Figure { check, count, total, command };
+    let mut bugs = flatten_batches(&results.mutants);
+    bugs.retain(|mutant| mutant.equivalent.is_none());
+    let caught = bugs.iter().filter(|mutant| mutant.is_caught()).count();
+    let luck = Vec::from_iter(bugs.iter().filter_map(|mutant| mutant.luck.as_ref()));
+    let certain = luck.iter().filter(|luck| luck.describe_miss().is_none()).count();
+
+    // An alternative Raft can have a result for each package.
+    let mut variants: BTreeMap<&str, bool> = BTreeMap::new();
+    for variant in flatten_batches(&results.variants) {
+        *variants.entry(&variant.id).or_insert(true) &= variant.verdict == VariantVerdict::Passed;
+    }
+    let accepted = variants.values().filter(|passed| **passed).count();
+
+    let soak = flatten_batches(&results.soak);
+    let runs = soak.iter().map(|scenario| scenario.totals.runs as usize).sum();
+    let failed: usize = soak.iter().map(|scenario| scenario.totals.failed as usize).sum();
+    let (mutations_caught, mutations) = generated.caught_and_total();
+
+    let mut figures = vec![
+        figure("Planted bugs caught", caught, bugs.len(), "cargo kit mutants"),
+        figure(
+            "Caught with every set of seeds",
+            certain,
+            luck.len(),
+            "cargo kit mutants --seed-sets 10",
+        ),
+        figure("Generated bugs caught", mutations_caught, mutations, "cargo kit generated"),
+        figure(
+            "Correct alternatives accepted",
+            accepted,
+            variants.len(),
+            "cargo kit variants --seeds 10",
+        ),
+        figure("Runs of the reference that pass", runs - failed, runs, "cargo labs soak"),
+    ];
+    figures.retain(|figure| figure.total > 0);
+    figures
+}
+
+/// Returns a paragraph that says how many mutants and variants have no result, if there are any.
+fn unmeasured_note(results: &Results, files: &Files) -> String {
+    let mutants = flatten_batches(&results.mutants).into_iter().map(|mutant| &mutant.id);
+    let variants = flatten_batches(&results.variants).into_iter().map(|variant| &variant.id);
+    let measured: BTreeSet<&String> = mutants.chain(variants).collect();
+    let is_change = |path: &&String| {
+        [MUTANTS_DIR, VARIANTS_DIR].iter().any(|folder| path.starts_with(folder))
+            && path.ends_with(".toml")
     };
-    format!(
-        "\nThe table counts only stored results, which exist for {} of the {} planted bugs and {} \
-         of the {} alternatives. An alternative\nRaft can count in both rows. Bugs that no run can \
-         observe are left out.\n",
-        measured_mutants.len(),
-        count_files("grading/mutants/"),
-        measured_variants.len(),
-        count_files("grading/variants/")
-    )
+    match files.keys().filter(is_change).count().saturating_sub(measured.len()) {
+        0 => String::new(),
+        count => format!("\nPlanted bugs and alternatives that have no result yet: {count}.\n"),
+    }
 }
 
-/// Returns the page's section about one package.
-fn summary(package: &str, results: &Results) -> String {
-    format!(
-        "## The scenarios of `{package}`\n\n{}\n{}\n{}\n{}",
-        bugs_section(results),
-        survivors(results),
-        variants_section(results),
-        soak_section(results)
-    )
+/// Lists the bugs that are not always caught, and the correct code that fails.
+fn exceptions(results: &Results) -> String {
+    let mut list = String::new();
+    for mutant in flatten_batches(&results.mutants) {
+        if let Some(problem) = problem(mutant) {
+            let _ = writeln!(list, "- `{}`: {} **{problem}**", mutant.id, mutant.description);
+        }
+    }
+    for variant in flatten_batches(&results.variants) {
+        let VariantResult { id, verdict, failed, difference, .. } = variant;
+        if *verdict != VariantVerdict::Passed {
+            let failed = failed.join(", ");
+            let _ = writeln!(list, "- **`{id}` does not pass** ({failed}): {difference}");
+        }
+    }
+    for replay in flatten_batches(&results.soak).iter().flat_map(|scenario| &scenario.failures) {
+        let _ = writeln!(list, "- **The reference fails:** `{replay}`");
+    }
+    if list.is_empty() { list } else { format!("\nExceptions:\n\n{list}") }
 }
 
-/// Returns the summary of one package, and the details that the page omits.
+/// Returns how a mutant's result differs from the desired one.
+fn problem(mutant: &MutantResult) -> Option<String> {
+    let problem = match (mutant.verdict, &mutant.equivalent) {
+        (MutantVerdict::Survived, Some(_)) => return None,
+        (MutantVerdict::Survived, None) => "No scenario catches it.",
+        (MutantVerdict::Killed, Some(_)) => "It is declared equivalent, but it is not.",
+        (MutantVerdict::Killed, None) if !mutant.is_caught() => {
+            "A test fails, but it costs no points."
+        }
+        (MutantVerdict::Killed, None) if mutant.unexpected => {
+            "It is caught, but not by the expected rule or scenario."
+        }
+        (MutantVerdict::Killed, None) => return mutant.luck.as_ref()?.describe_miss(),
+        (MutantVerdict::NotJudged, _) => "Some scenarios gave no verdict.",
+        (MutantVerdict::NotBuilt, _) => "It does not compile.",
+    };
+    Some(problem.to_owned())
+}
+
+/// Returns the details of one package that the page omits.
 pub fn section(package: &str, results: &Results) -> String {
+    let mut text = format!("## The scenarios of `{package}`\n\n");
+    for Figure { check, count, total, .. } in figures(results, &Summary::default()) {
+        let _ = writeln!(text, "- {check}: {count} of {total}");
+    }
     let costs = costs::list(flatten_batches(&results.mutants).into_iter());
-    format!("{}\n{}\n{costs}", summary(package, results), detectors(results))
+    format!("{text}{}\n{}\n{costs}", exceptions(results), detectors(results))
 }
 
 /// Returns the results of all batches.
 fn flatten_batches<T>(batches: &[Batch<T>]) -> Vec<&T> {
     batches.iter().flat_map(|batch| &batch.results).collect()
-}
-
-/// Returns the distinct commits that the results come from.
-fn commits<T>(batches: &[Batch<T>]) -> String {
-    let describe_commit = |Batch { origin, .. }: &Batch<T>| match &origin.date {
-        Some(date) => format!("{} of {date}", origin.commit),
-        None => origin.commit.clone(),
-    };
-    let mut commits: Vec<String> = batches.iter().map(describe_commit).collect();
-    commits.sort_unstable();
-    commits.dedup();
-    format!("(Commit {}.)", commits.join(", "))
-}
-
-/// Returns the parts of the course that the scenarios belong to.
-fn labs(results: &Results) -> String {
-    let mut labs: Vec<&str> =
-        flatten_batches(&results.soak).iter().map(|scenario| part(&scenario.totals.name)).collect();
-    labs.sort_unstable();
-    labs.dedup();
-    labs.join(", ")
-}
-
-fn part(scenario: &str) -> &str {
-    scenario.split('_').next().unwrap_or_default()
-}
-
-/// Returns the number of bugs caught and the total number of bugs.
-fn count_found(results: &Results) -> (usize, usize) {
-    let mutants = flatten_batches(&results.mutants);
-    let bugs = mutants.iter().filter(|mutant| mutant.equivalent.is_none());
-    let killed = bugs.clone().filter(|mutant| mutant.is_caught());
-    (killed.count(), bugs.count())
-}
-
-/// Returns how many bugs are caught.
-fn bugs_section(results: &Results) -> String {
-    let (caught, total) = count_found(results);
-    let first_seed_kills = flatten_batches(&results.mutants)
-        .iter()
-        .filter(|mutant| mutant.is_caught() && mutant.seeds == Some(1))
-        .count();
-    format!(
-        "The tests catch {caught} of {total} planted bugs, {first_seed_kills} of them with the \
-         first seed. {}\n",
-        commits(&results.mutants)
-    )
 }
 
 /// Returns how many bugs each rule or scenario detects.
@@ -295,86 +303,4 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
         },
     };
     Some((rules.len(), detector))
-}
-
-/// Returns the bugs that were missed or were caught in an unexpected way, with the reasons.
-fn survivors(results: &Results) -> String {
-    let mut out = "Exceptions:\n\n".to_owned();
-    let heading_len = out.len();
-    for mutant in flatten_batches(&results.mutants) {
-        let reason = match (mutant.verdict, &mutant.equivalent) {
-            (MutantVerdict::Survived, Some(reason)) => {
-                format!("No run can distinguish it from the reference. {reason}")
-            }
-            (MutantVerdict::Killed, Some(_)) => {
-                "**It is declared equivalent, but it is not.**".to_owned()
-            }
-            (MutantVerdict::Killed, None) if !mutant.is_caught() => {
-                "**A test fails, but it costs no points.**".to_owned()
-            }
-            (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
-            (MutantVerdict::Killed, None) => {
-                "**It is caught, but not by the expected rule or scenario.**".to_owned()
-            }
-            (MutantVerdict::Survived, None) => "**No scenario catches it.**".to_owned(),
-            (MutantVerdict::NotJudged, _) => "**Some scenarios gave no verdict.**".to_owned(),
-            (MutantVerdict::NotBuilt, _) => "**It does not compile.**".to_owned(),
-        };
-        let _ = writeln!(out, "- `{}`: {} {reason}", mutant.id, mutant.description);
-    }
-    if out.len() == heading_len {
-        return "No planted bug survives.\n".to_owned();
-    }
-    out
-}
-
-/// Returns the section that lists the correct solutions that pass.
-fn variants_section(results: &Results) -> String {
-    let (passed, failed): (Vec<&VariantResult>, Vec<_>) = flatten_batches(&results.variants)
-        .into_iter()
-        .partition(|variant| variant.verdict == VariantVerdict::Passed);
-    let mut seeds: BTreeMap<u64, usize> = BTreeMap::new();
-    for variant in &passed {
-        *seeds.entry(variant.seeds).or_default() += 1;
-    }
-    let seeds = seeds
-        .iter()
-        .rev()
-        .map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
-    let mut out = format!(
-        "{} correct alternatives pass every scenario: {}. {}\n",
-        passed.len(),
-        seeds.collect::<Vec<_>>().join(", "),
-        commits(&results.variants)
-    );
-    for variant in failed {
-        let failed = variant.failed.join(", ");
-        let _ = writeln!(
-            out,
-            "- **`{}` does not pass** ({failed}): {}",
-            variant.id, variant.difference
-        );
-    }
-    out
-}
-
-/// Returns how many times the reference ran, and how many runs failed.
-fn soak_section(results: &Results) -> String {
-    let scenarios = flatten_batches(&results.soak);
-    let sum = |field: fn(&results::SoakResult) -> u64| {
-        scenarios.iter().map(|scenario| field(scenario)).sum::<u64>()
-    };
-    let days = sum(|scenario| scenario.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
-    let mut out = format!(
-        "The reference had {} runs of {} scenarios, of which {} failed: {days:.1} days of virtual \
-         time. {}\n",
-        HumanCount(sum(|scenario| scenario.totals.runs)),
-        scenarios.len(),
-        sum(|scenario| scenario.totals.failed),
-        commits(&results.soak)
-    );
-    for replay in scenarios.iter().flat_map(|scenario| &scenario.failures) {
-        let _ = writeln!(out, "\n**Failed:** `{replay}`");
-    }
-    out
 }

@@ -10,7 +10,6 @@ use labs::git::Git;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::path::Path;
 
 /// Path of the summary, relative to the workspace root.
@@ -20,9 +19,9 @@ const PATH: &str = "grading/generated.json";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     #[serde(rename = "found")]
-    caught: u32,
-    harmless: u32,
-    missed: u32,
+    caught: usize,
+    harmless: usize,
+    missed: usize,
     /// The commit that was tested.
     #[serde(default)]
     commit: String,
@@ -92,30 +91,10 @@ impl Summary {
         Ok(summary)
     }
 
-    /// Returns the summary's section of the page, or an empty string if there is no summary.
-    pub fn section(&self) -> String {
-        if self.parts.is_empty() {
-            return String::new();
-        }
-        let mut out = String::from(
-            "\n## Generated bugs\n\n`cargo kit generated` knows nothing about the tests. It \
-             applies every small mutation to the solution's functions: a different comparison,\na \
-             removed statement, an off-by-one error. Some are harmless; `grading/harmless.toml` \
-             explains why. The tests should catch all the others.\n\n| part | caught | harmless | \
-             missed | share caught | commit |\n\
-             |---|---:|---:|---:|---:|---|\n",
-        );
-        for (part, Counts { caught, harmless, missed, commit, .. }) in &self.parts {
-            // Rounded down, so that a part that misses a target does not appear to reach it.
-            let percent = f64::from(1_000 * caught / (caught + missed).max(1)) / 10.0;
-            let _ = writeln!(
-                out,
-                "| {part} | {caught} | {harmless} | {missed} | {percent:.1} % | {commit} |"
-            );
-        }
-        if self.parts.values().any(|counts| counts.missed > 0) {
-            let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");
-        }
-        out
+    /// Returns how many mutants are caught, and how many are not harmless.
+    pub fn caught_and_total(&self) -> (usize, usize) {
+        let caught: usize = self.parts.values().map(|counts| counts.caught).sum();
+        let missed: usize = self.parts.values().map(|counts| counts.missed).sum();
+        (caught, caught + missed)
     }
 }

@@ -80,7 +80,7 @@ fn explanations_match_existing_changes() {
 }
 
 #[test]
-fn generated_mutants_are_summarized_by_part() {
+fn harmless_mutations_do_not_count() {
     let format_row = |lab: &str, outcome: &str| {
         format!(r#"{{"lab":"{lab}","function":"f","change":"c","outcome":{outcome}}}"#) + "\n"
     };
@@ -91,12 +91,8 @@ fn generated_mutants_are_summarized_by_part() {
     ];
     let (folder, file) = temp_file(&text.concat());
     std::fs::create_dir(folder.path().join("grading")).expect("the folder is writable");
-    let section =
-        Summary::import(folder.path(), &file).expect("the file is the command's output").section();
-    assert!(
-        section.contains("| lab2a | 1 | 1 | 0 |") && section.contains("| lab4a | 0 | 0 | 1 |"),
-        "{section}"
-    );
+    let summary = Summary::import(folder.path(), &file).expect("the file is the command's output");
+    assert_eq!(summary.caught_and_total(), (1, 2));
 }
 
 #[test]
@@ -107,7 +103,7 @@ fn the_page_is_up_to_date_and_short() {
         page == page::render(&results, &Summary::load(&files()).expect("a summary"), &files()),
         "update it with `cargo kit page`"
     );
-    assert!(page.lines().count() <= 150, "it has {} lines", page.lines().count());
+    assert!(page.lines().count() <= 70, "it has {} lines", page.lines().count());
 }
 
 #[test]
@@ -160,12 +156,12 @@ fn failures_and_survivors_are_listed() {
     assert!(page::section("raft", &results["raft"]).contains("What catches them: rule E3 (1)."));
     let text = page::render(&results, &Summary::default(), &files());
     for part in [
-        "1 of 2 planted bugs",
-        "stored results, which exist for 2 of the ",
+        "| Planted bugs caught | 1 of 2 |",
+        "that have no result yet: ",
+        "| Correct alternatives accepted | 0 of 1 |",
         "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. \
          **No scenario catches it.**",
         "- **`small-chunks` does not pass** (lab2d_05_install_unreliable): ",
-        "(Commit c0ffee1.)",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
     }
@@ -193,8 +189,8 @@ fn soak_results_are_added() {
         .unwrap_or_else(|error| panic!("{error}"));
     let text = page::render(&results, &Summary::default(), &files());
     for part in [
-        "9 runs of 1 scenarios, of which 1 failed: 1.0 days of virtual time. (Commit unknown.)",
-        "**Failed:** `cargo labs replay lab2a_01_first_leader 7`",
+        "| Runs of the reference that pass | 8 of 9 |",
+        "**The reference fails:** `cargo labs replay lab2a_01_first_leader 7`",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
     }
@@ -249,7 +245,7 @@ fn a_bug_costs_the_points_of_the_failed_tests() {
     let [killed, survived] = mutants();
     let full_page = render_page(killed);
     assert!(
-        full_page.contains("| lab2a | 1 | 7 | 0 |") && full_page.contains("`01-votes-twice` 7"),
+        full_page.contains("| lab2 | 1 | 7 | 0 |") && full_page.contains("`01-votes-twice` 7"),
         "{full_page}"
     );
     assert!(!render_page(survived).contains("What a bug costs"));
@@ -266,9 +262,9 @@ fn bugs_that_are_free_or_depend_on_luck_are_listed() {
     let results = with_lines(ResultsByPackage::new(), lines);
     let text = page::render(&results, &Summary::default(), &files());
     for part in [
-        "1 of 2 planted bugs",
+        "| Planted bugs caught | 1 of 2 |",
         "**A test fails, but it costs no points.**",
-        "luck decides for 1.",
+        "| Caught with every set of seeds | 0 of 1 |",
         "**It costs no points with seeds 30 to 39, although it can lose acknowledged data.**",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
