@@ -117,7 +117,8 @@ pub fn run_with_and_without_hooks(
     Ok(attempt)
 }
 
-fn run_matching(
+/// Like [`run`], for the scenarios that `is_selected` accepts.
+pub(crate) fn run_matching(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,

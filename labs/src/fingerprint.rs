@@ -100,6 +100,8 @@ pub fn packages(files: &Files) -> Vec<String> {
         .keys()
         .filter_map(package)
         .filter(|package| !package.starts_with(scenario::PROJECTS_DIR))
+        // Examples of projects have only a template of their manifest.
+        .filter(|package| !files.contains_key(&format!("{package}/Cargo.toml.in")))
         .collect()
 }
 

@@ -95,6 +95,8 @@ fn packages_with_scenarios_are_found() {
     let mut sources = files("raft/tests/labs/main.rs", SOURCE);
     sources.insert("kvserver/tests/labs/main.rs".to_owned(), SOURCE.into());
     sources.insert("labrpc/tests/main.rs".to_owned(), SOURCE.into());
+    sources.insert("example/tests/labs/main.rs".to_owned(), SOURCE.into());
+    sources.insert("example/Cargo.toml.in".to_owned(), Vec::new());
     assert_eq!(packages(&sources), ["kvserver", "raft"]);
 }
 
