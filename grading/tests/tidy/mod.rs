@@ -269,6 +269,26 @@ fn cargo_test_covers_all_packages_except_the_operator() {
     assert_eq!(Vec::from_iter(&members - &tested), ["kvserver/operator"]);
 }
 
+/// Most libraries have `test = false` to save build time, which would silently skip their tests.
+#[test]
+fn every_unit_test_runs() {
+    let sources = read_files(".rs");
+    let mut problems = Vec::new();
+    for (path, text) in read_files("/Cargo.toml") {
+        let manifest = text.parse::<toml_edit::DocumentMut>().expect("cargo parses it, too");
+        if manifest.get("lib").and_then(|library| library.get("test")?.as_bool()) != Some(false) {
+            continue;
+        }
+        let folder = path.replace("Cargo.toml", "src/");
+        for (name, source) in sources.iter().filter(|(name, _)| name.starts_with(&folder)) {
+            if source.lines().any(|line| line.trim() == "#[cfg(test)]") {
+                problems.push(format!("{name} has unit tests, but {path} sets `test = false`"));
+            }
+        }
+    }
+    assert_no_problems(problems);
+}
+
 /// A crate that is not listed would be optimised like a project, and slow down the first build.
 #[test]
 fn every_crate_of_the_kit_has_its_own_profile() {
