@@ -14,9 +14,32 @@ env:
   CARGO_INCREMENTAL: "0"
 
 jobs:
-  nightly:
+  list:
     runs-on: ubuntu-latest
-    timeout-minutes: 350
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+      date: ${{ steps.list.outputs.date }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          names=$(bash .ci/nightly --list | cut -d ' ' -f 1 | jq --raw-input . | jq --slurp --compact-output .)
+          printf 'names=%s\ndate=%s\n' "$names" "$(date +%F)" >>"$GITHUB_OUTPUT"
+
+  check:
+    name: ${{ matrix.name }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.list.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    env:
+      NAME: ${{ matrix.name }}
+      NIGHTLY_DATE: ${{ needs.list.outputs.date }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -27,4 +50,9 @@ jobs:
       - run: rustup default stable
       - uses: Swatinem/rust-cache@v2
       # The tests with network namespaces and small disks need root.
-      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly "$NAME"
+      - if: always()
+        run: |
+          sudo chown --recursive "$USER" . ~/.cargo
+          cat "target/nightly/logs/$NAME.log"
+          cat "target/nightly/results/$NAME" >>"$GITHUB_STEP_SUMMARY"
