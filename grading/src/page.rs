@@ -99,7 +99,7 @@ fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
 const INTRODUCTION: &str = "\
 # What the graded tests catch
 
-A bug counts as caught if it costs points. All bugs are planted in the reference solution, one at a time.
+A bug counts as caught if it costs points. Bugs are planted one at a time, nearly all in the reference solution.
 
 ## Bugs that the tests had not seen
 
