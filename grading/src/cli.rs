@@ -156,6 +156,9 @@ pub struct GeneratedArguments {
     /// reference's.
     #[arg(long)]
     pub full: bool,
+    /// Fail if a mutant survives that grading/harmless.toml does not list.
+    #[arg(long)]
+    pub check: bool,
     /// Number of mutants to run in parallel [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
@@ -307,8 +310,7 @@ pub struct PageArguments {
     /// Add results from the output of `cargo kit variants --format json`, for some or all variants.
     #[arg(long, value_name = "FILE")]
     pub variants: Option<PathBuf>,
-    /// Add results from the output of `cargo kit generated --format json`, for one or more whole
-    /// parts.
+    /// Replace the results for generated bugs with the output of `cargo kit generated --format json`.
     #[arg(long, value_name = "FILE")]
     pub generated: Option<PathBuf>,
     /// Add results from the output of `cargo labs soak --format json`, for some or all scenarios.

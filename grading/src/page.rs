@@ -110,7 +110,7 @@ to 1220). **All 20 cost points before any test was changed**, 19 of them in thei
 ## Known bugs and correct code
 
 The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. Generated bugs are
-small mutations, such as a different comparison or a removed statement; `grading/harmless.toml` explains those that do not count.
+small mutations, such as a different comparison or a removed statement; `grading/harmless.toml` lists harmless ones and known misses.
 
 | check | result | command |
 |---|---:|---|
@@ -187,14 +187,19 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
             luck.len(),
             "cargo kit mutants --seed-sets 10",
         ),
-        figure("Generated bugs caught", mutations_caught, mutations, "cargo kit generated"),
+        figure(
+            "Generated bugs caught (a sample)",
+            mutations_caught,
+            mutations,
+            ".ci/nightly generated",
+        ),
         figure(
             "Correct alternatives accepted",
             accepted,
             variants.len(),
             "cargo kit variants --seeds 10",
         ),
-        figure("Runs of the reference that pass", runs - failed, runs, "cargo labs soak"),
+        figure("Runs of the reference that pass", runs - failed, runs, ".ci/nightly reference"),
     ];
     figures.retain(|figure| figure.total > 0);
     figures

@@ -1,7 +1,7 @@
 //! `grading/harmless.toml`: explains why the generated mutants that survive every test are
 //! harmless.
 //!
-//! A surviving mutant without an explanation counts as a bug that the tests miss.
+//! Every other survivor counts as a bug that the tests miss. The file also lists the known ones.
 
 use super::{GeneratedMutant, Sources};
 use labs::error::CliError;
@@ -17,9 +17,12 @@ pub(super) struct Explanations {
     /// One entry per explanation.
     #[serde(default)]
     harmless: Vec<Explanation>,
+    /// The bugs that the tests are known to miss.
+    #[serde(default)]
+    missed: Vec<Explanation>,
 }
 
-/// Why some changes to a function are harmless.
+/// Why some changes to a function are harmless, or why the tests miss them.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Explanation {
@@ -28,6 +31,13 @@ struct Explanation {
     changes: Vec<String>,
     #[serde(rename = "why")]
     reason: String,
+}
+
+impl Explanation {
+    fn covers(&self, mutant: &GeneratedMutant, sources: &Sources) -> bool {
+        self.function == mutant.function
+            && self.changes.contains(&mutant.key(sources.text(&mutant.path)))
+    }
 }
 
 impl Explanations {
@@ -39,11 +49,13 @@ impl Explanations {
 
     /// Returns the reason this mutant is harmless, if the file gives one.
     pub(super) fn reason_for(&self, mutant: &GeneratedMutant, sources: &Sources) -> Option<&str> {
-        let change = mutant.key(sources.text(&mutant.path));
-        let is_selected = |explanation: &&Explanation| {
-            explanation.function == mutant.function && explanation.changes.contains(&change)
-        };
-        self.harmless.iter().find(is_selected).map(|explanation| explanation.reason.as_str())
+        let explanation = self.harmless.iter().find(|entry| entry.covers(mutant, sources))?;
+        Some(&explanation.reason)
+    }
+
+    /// Returns whether the file lists this mutant, as harmless or as a known miss.
+    pub(super) fn lists(&self, mutant: &GeneratedMutant, sources: &Sources) -> bool {
+        self.harmless.iter().chain(&self.missed).any(|entry| entry.covers(mutant, sources))
     }
 
     /// Returns the function and change of each entry that no longer matches any of these mutants.
@@ -52,7 +64,7 @@ impl Explanations {
             .iter()
             .map(|mutant| (mutant.function.as_str(), mutant.key(sources.text(&mutant.path))))
             .collect();
-        let documented = self.harmless.iter().flat_map(|explanation| {
+        let documented = self.harmless.iter().chain(&self.missed).flat_map(|explanation| {
             explanation
                 .changes
                 .iter()

@@ -85,7 +85,36 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     if arguments.format == Format::Human {
         print!("{}", table::render_text(&rows, &sources, &explanations));
     }
+    if arguments.check {
+        check(&rows, &sources, &explanations)?;
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Fails if a mutant has no verdict, or survives without an entry in `grading/harmless.toml`.
+fn check(
+    rows: &[(GeneratedMutant, Outcome)],
+    sources: &Sources,
+    explanations: &Explanations,
+) -> Result<(), CliError> {
+    let mut problems = Vec::new();
+    for (mutant, outcome) in rows {
+        let problem = match outcome {
+            Outcome::Survived { .. } if !explanations.lists(mutant, sources) => "survives",
+            Outcome::NotJudged(_) => "has no verdict",
+            Outcome::Survived { .. } | Outcome::Killed(_) => continue,
+        };
+        let change = mutant.key(sources.text(&mutant.path));
+        problems.push(format!("{}: {change} {problem}", mutant.function));
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "the tests do not catch these mutants; add a test, or explain them in \
+         grading/harmless.toml:\n{}",
+        problems.join("\n")
+    )))
 }
 
 /// Builds these mutants together, and runs the package's scenarios on each.

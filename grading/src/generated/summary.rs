@@ -9,31 +9,19 @@ use labs::files::Files;
 use labs::git::Git;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Path of the summary, relative to the workspace root.
 const PATH: &str = "grading/generated.json";
 
-/// The results for the mutants of one part.
+/// The results of one run of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Counts {
-    #[serde(rename = "found")]
+pub struct Summary {
+    /// The commit that was tested.
+    commit: String,
     caught: usize,
     harmless: usize,
     missed: usize,
-    /// The commit that was tested.
-    #[serde(default)]
-    commit: String,
-    /// The mutants that no test catches and that are not documented as harmless.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    survivors: Vec<String>,
-}
-
-/// The results for all mutants.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Summary {
-    parts: BTreeMap<String, Counts>,
 }
 
 impl Summary {
@@ -46,7 +34,7 @@ impl Summary {
         serde_json::from_slice(bytes).map_err(|error| CliError::usage(format!("{PATH}: {error}")))
     }
 
-    /// Replaces the results of the parts in the command's output, and stores the summary.
+    /// Summarizes the command's output, and replaces the stored summary.
     ///
     /// # Errors
     /// Returns an error if the file is not the command's output, or if the summary cannot be
@@ -61,31 +49,21 @@ impl Summary {
         let text =
             std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
-        let mut parts = BTreeMap::new();
+        let mut summary = Summary { commit, ..Summary::default() };
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let record: Value =
                 serde_json::from_str(line).map_err(|error| format_error(error.to_string()))?;
-            let string_of = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-            let counts = parts
-                .entry(string_of(&record["lab"]))
-                .or_insert_with(|| Counts { commit: commit.clone(), ..Counts::default() });
             match (record["outcome"]["verdict"].as_str(), record["outcome"]["harmless"].as_str()) {
-                (Some("killed"), _) => counts.caught += 1,
-                (Some("survived"), Some(_)) => counts.harmless += 1,
-                (Some(_), _) => {
-                    counts.missed += 1;
-                    counts.survivors.push(format!(
-                        "`{}`: {}",
-                        string_of(&record["function"]),
-                        string_of(&record["change"])
-                    ));
-                }
+                (Some("killed"), _) => summary.caught += 1,
+                (Some("survived"), Some(_)) => summary.harmless += 1,
+                (Some(_), _) => summary.missed += 1,
                 (None, _) => return Err(format_error("a line has no outcome".to_owned())),
             }
         }
-        let stored = std::fs::read(root.join(PATH)).map(|bytes| (PATH.to_owned(), bytes));
-        let mut summary = Summary::load(&stored.into_iter().collect())?;
-        summary.parts.extend(parts);
+        if summary.caught + summary.harmless + summary.missed == 0 {
+            return Err(format_error("it has no results".to_owned()));
+        }
+
         let text = serde_json::to_string_pretty(&summary).unwrap_or_default() + "\n";
         std::fs::write(root.join(PATH), text).with_context(|| format!("cannot write {PATH}"))?;
         Ok(summary)
@@ -93,8 +71,6 @@ impl Summary {
 
     /// Returns how many mutants are caught, and how many are not harmless.
     pub fn caught_and_total(&self) -> (usize, usize) {
-        let caught: usize = self.parts.values().map(|counts| counts.caught).sum();
-        let missed: usize = self.parts.values().map(|counts| counts.missed).sum();
-        (caught, caught + missed)
+        (self.caught, self.caught + self.missed)
     }
 }
