@@ -116,6 +116,9 @@ pub fn build_programs(root: &Path, names: &[&str]) -> io::Result<PathBuf> {
     // No package is selected, so that dependencies get the same features as under `cargo test`.
     let mut command = cargo();
     command.args(["build", "--quiet"]).args(names.iter().flat_map(|name| ["--bin", name]));
+    // A starter's default packages are only the labs, which have no programs.
+    let is_starter = !root.join("labs/starter/Cargo.toml").is_file();
+    command.args(is_starter.then_some("--workspace"));
     command.arg("--target-dir").arg(directory.parent().unwrap_or(directory));
     command.args(directory.ends_with("release").then_some("--release"));
 

@@ -9,7 +9,7 @@
 use std::env;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 /// Subcommands that moved from `cargo grade` to `cargo kit`, and still work under the old name.
@@ -61,16 +61,11 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);
     cargo.args([program].iter().chain(extra_programs).flat_map(|program| ["--bin", program]));
-    // With the whole workspace selected, dependencies get the same features as under `cargo test`,
-    // and are not built again. Students' first commands select less, because cargo downloads the
-    // dependencies of all that is selected.
-    if matches!(program, "labs" | "tracecheck") {
-        cargo.args(["--package", "labs", "--package", "tracecheck"]);
-    } else if let Some(manifest_dir) = env::var_os("CARGO_MANIFEST_DIR") {
-        cargo.arg("--manifest-path").arg(
-            Path::new(&manifest_dir).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"),
-        );
-    }
+    let manifest_dir = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
+    let root = manifest_dir.ancestors().nth(2).unwrap_or(Path::new(""));
+    cargo.arg("--manifest-path").arg(root.join("Cargo.toml"));
+    let is_starter = !root.join("labs/starter/Cargo.toml").is_file();
+    cargo.args(packages(program, is_starter));
     // `cargo run` describes this package in variables. Some build scripts, such as ring's, run
     // again if those change.
     for (name, _) in env::vars_os() {
@@ -91,6 +86,20 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<bool> {
         }
     }
     Ok(child.wait()?.success())
+}
+
+/// Returns the options that select the packages to build a program from. Students' commands select
+/// little, because cargo downloads the dependencies of all that is selected.
+fn packages(program: &str, is_starter: bool) -> &'static [&'static str] {
+    match program {
+        "labs" | "tracecheck" => &["--package", "labs", "--package", "tracecheck"],
+        // With the default packages, dependencies get the same features as under `cargo test`, and
+        // are not built again.
+        _ if !is_starter => &[],
+        // A starter's default packages are only the labs, which have no programs.
+        "quiz" | "hunt" => &["--package", "labs", "--package", "tracecheck", "--package", "quiz"],
+        _ => &["--workspace"],
+    }
 }
 
 /// Runs the program, which cargo has built next to this executable.

@@ -1,4 +1,6 @@
 //! Tests the starter on small synthetic workspaces. `check-starter` builds real starters.
 
+#[cfg(unix)]
+mod launch;
 mod regions;
 mod starter;

@@ -68,7 +68,7 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
     directory
 }
 
-fn course_root() -> &'static Path {
+pub(crate) fn course_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace")
 }
 

@@ -2,7 +2,7 @@
 //! damaged before a restart.
 //!
 //! These tests do not count towards the grade, because they depend on real time. If the host
-//! machine causes a failure, the test is reported as not judged.
+//! machine may have caused a failure, the test fails as not judged.
 
 use super::servers::{Binaries, Cluster, TestError, TestResult, error_context, name, wait};
 use super::{new_log, run_disk_scenario};
@@ -42,8 +42,8 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
         Ok(()) => Ok(()),
         Err(TestError::Failed(message)) => anyhow::bail!(message),
         Err(TestError::NotJudged(reason)) => {
-            eprintln!("{name} was not judged: {}", reason.trim_end());
-            Ok(())
+            let reason = reason.trim_end();
+            anyhow::bail!("not judged: {reason}\n  This costs no points. Run the test again.")
         }
     }
 }
