@@ -20,6 +20,10 @@ const TIMEOUT: Duration = Duration::from_secs(3600);
 const SCRIPT: &str =
     r#"set -o pipefail; . "$0"; eval "$1" || exit; { export -p; printf 'cd %q\n' "$PWD"; } >"$0""#;
 
+/// Stops a server's process group when its standard input closes, that is, when this program is
+/// interrupted. Otherwise, the server would keep the ports that the next run needs.
+const STOP_WITH_PARENT: &str = "{ read -r; kill 0; } <&0 & exec </dev/null; ";
+
 pub(super) struct Terminal {
     /// The file with the shell's state. Output is written next to it.
     state: PathBuf,
@@ -72,12 +76,14 @@ impl Terminal {
                 shell.env_remove(name);
             }
         }
-        shell.args(["-c", SCRIPT]).arg(&self.state).arg(command);
+        let has_own_group = cfg!(unix) && ready.is_some();
+        let prelude = if has_own_group { STOP_WITH_PARENT } else { "" };
+        shell.args(["-c", &format!("{prelude}{SCRIPT}")]).arg(&self.state).arg(command);
         shell.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // Other commands stay in our process group, so that Ctrl-C reaches them.
         #[cfg(unix)]
-        if ready.is_some() {
-            std::os::unix::process::CommandExt::process_group(&mut shell, 0);
+        if has_own_group {
+            std::os::unix::process::CommandExt::process_group(&mut shell, 0).stdin(Stdio::piped());
         }
 
         let mut job = Job(shell.spawn().context("cannot start bash")?);
