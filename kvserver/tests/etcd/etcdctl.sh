@@ -127,7 +127,8 @@ leases() {
     e get leased -w fields
     e put leased 2 --ignore-lease
     e lease timetolive "$lease"
-    e lease timetolive "$lease" --keys
+    # etcd lists the keys in random order.
+    e lease timetolive "$lease" --keys | sed 's|leased/2 leased|leased leased/2|'
     e lease keep-alive "$lease" --once
     e lease revoke "$lease"
     e get leased --prefix

@@ -39,9 +39,12 @@ rust_suite() {
         echo '[workspace]' >>"$folder/Cargo.toml"
     fi
     sed -i "s/\"localhost:[0-9]*\"/\"localhost:$((first + 1))\"/" "$folder/tests/testing.rs"
-    # Ignore the exit code: `judge` checks each test.
-    { (cd "$folder" && cargo test --no-fail-fast --test client --test namespace) || true; } 2>&1 | tee "$work/rust.log" |
-        sed -nE 's/^test ([a-z_:]+) \.\.\. (ok|FAILED)$/\1 \2/p' | judge rust
+    # Ignore the exit codes: `judge` checks each test. The tests require a leader, so like etcd, a server rejects them during a transfer.
+    (
+        cd "$folder"
+        cargo test --no-fail-fast --test client --test namespace -- --skip test_move_leader || true
+        cargo test --test client test_move_leader || true
+    ) 2>&1 | tee "$work/rust.log" | sed -nE 's/^test ([a-z_:]+) \.\.\. (ok|FAILED)$/\1 \2/p' | judge rust
 }
 
 # The tests in the source package of the Python library etcd3.
