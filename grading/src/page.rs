@@ -199,7 +199,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
             variants.len(),
             "cargo kit variants --seeds 10",
         ),
-        figure("Runs of the reference that pass", runs - failed, runs, ".ci/nightly reference"),
+        figure("Runs of the reference that pass", runs - failed, runs, "cargo labs soak"),
     ];
     figures.retain(|figure| figure.total > 0);
     figures
