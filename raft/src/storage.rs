@@ -6,7 +6,7 @@
 //!
 //! This module does not decide when to write, and never blocks on a sync.
 
-use crate::core::{Durable, Saved, Snap, Write};
+use crate::core::{Change, Durable, Saved, Snap, Write};
 use labrpc::{Disk, LocalBoxFuture, decode, encode};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -107,7 +107,10 @@ impl Storage {
     }
 
     /// Writes to the disk. Returns the state that will be durable once a subsequent sync completes.
-    pub fn write(&mut self, write: Write) -> Durable {
+    pub fn write(&mut self, mut write: Write) -> Durable {
+        if let Write::Log(change) = &mut write {
+            skip_stored_entries(&self.image, change);
+        }
         apply(&mut self.image, &write);
         if matches!(write, Write::Compact { .. }) {
             let number = self.disk.write(&encode(&Record::Everything(self.image.clone())));
@@ -138,6 +141,22 @@ impl Store for Storage {
 
     fn snapshot_bytes(&self) -> u64 {
         snapshot_bytes(&self.image)
+    }
+}
+
+/// Removes the leading entries of a change that are already on disk. A correct core may write them
+/// again, and the copies would count towards the limits on the log's size.
+fn skip_stored_entries(saved: &Saved, change: &mut Change) {
+    // Otherwise, `apply` would discard the stored entries, or compact the log sooner than the core.
+    let follows =
+        |snap: &Snap| change.from > snap.index && saved.log.term_at(snap.index) == Some(snap.term);
+    if saved.snap.as_ref().is_none_or(follows) {
+        let stored = (change.from..=saved.log.last_index())
+            .zip(&change.entries)
+            .take_while(|(index, entry)| saved.log.entry(*index) == Some(entry))
+            .count();
+        change.entries.drain(..stored);
+        change.from += stored as u64;
     }
 }
 

@@ -16,6 +16,7 @@ mod step;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use anyhow::{Context, ensure};
+use labrpc::real::FileDisk;
 use labrpc::schema::{Node, write_header, write_record};
 use labrpc::{decode, encode};
 use monitors::raft::Deliveries;
@@ -24,10 +25,11 @@ use raft::core::{
     Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write,
 };
 use raft::release::Release;
-use raft::storage;
+use raft::storage::{self, Storage};
 use scenario::{Ending, ExtraTest};
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::rc::Rc;
 
 /// A test of the kit.
 pub(crate) type Test = fn() -> anyhow::Result<()>;
@@ -37,6 +39,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("effects_wait_for_earlier_writes", effects_wait_for_earlier_writes),
         ("wrong_deliveries_are_detected", wrong_deliveries_are_detected),
         ("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction),
+        ("rewritten_entries_are_stored_once", rewritten_entries_are_stored_once),
         ("refusals_and_leaders_are_reported", no_leader::refusals_and_leaders_are_reported),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
@@ -163,6 +166,38 @@ fn a_crash_between_snapshot_and_compaction() -> anyhow::Result<()> {
             "with {entry_count} entries left, the on-disk log starts after {base:?} and ends at \
              {last}, not at 97"
         );
+    }
+    Ok(())
+}
+
+fn rewritten_entries_are_stored_once() -> anyhow::Result<()> {
+    const ENTRY_BYTES: usize = 1_000;
+    let log = |from, terms: &[u64]| {
+        let entry = |term: &u64| Entry { term: *term, command: Some(vec![0; ENTRY_BYTES]) };
+        Write::Log(Change { from, entries: terms.iter().map(entry).collect() })
+    };
+    let snapshot = |index, term| Write::Snapshot(Snap { index, term, data: Vec::new() });
+    for (writes, new_entries) in [
+        (vec![log(1, &[1, 1, 1, 1]), log(1, &[1, 1, 1, 1, 1])], 2),
+        (vec![log(2, &[1, 2, 2])], 2),
+        (vec![log(1, &[1, 1])], 0),
+        (vec![snapshot(1, 1), log(2, &[1, 1, 1])], 1),
+        // This snapshot replaces the log.
+        (vec![snapshot(1, 2), log(2, &[1, 1])], 2),
+        // The core has not compacted its log yet.
+        (vec![snapshot(2, 1), log(1, &[1, 1, 1]), log(1, &[1, 1, 1, 1])], 7),
+    ] {
+        let folder = tempfile::tempdir()?;
+        let disk = Rc::new(FileDisk::open(folder.path())?);
+        let mut store = Storage::open(disk.clone())?;
+        let mut expected = Saved::default();
+        for write in [log(1, &[1, 1, 1])].into_iter().chain(writes) {
+            storage::apply(&mut expected, &write);
+            store.write(write);
+        }
+        ensure!(*Storage::open(disk)?.image() == expected, "a restart finds another state");
+        let stored = store.live_bytes() as usize / ENTRY_BYTES - 3;
+        ensure!(stored == new_entries, "{stored} entries were added, not {new_entries}");
     }
     Ok(())
 }
