@@ -2,11 +2,12 @@
 //! implements it with a journal.
 //!
 //! Each write is one record in the journal. When the log is compacted, a new record contains the
-//! complete state, and the disk may delete all earlier records.
+//! complete state, and the disk may delete all earlier records. What is already on disk is not
+//! stored again: a correct core may repeat writes, and the tests limit the size of the journal.
 //!
 //! This module does not decide when to write, and never blocks on a sync.
 
-use crate::core::{Change, Durable, Saved, Snap, Write};
+use crate::core::{Change, Durable, Index, Saved, Snap, Write};
 use labrpc::{Disk, LocalBoxFuture, decode, encode};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -65,6 +66,8 @@ pub struct Storage {
     disk: Rc<dyn Disk>,
     /// The state after all writes so far, durable or not.
     image: Saved,
+    /// Where the log began when the journal was last compacted, if no snapshot was written since.
+    compacted: Option<Index>,
 }
 
 impl Storage {
@@ -81,7 +84,7 @@ impl Storage {
                 Record::Everything(saved) => image = saved,
             }
         }
-        Ok(Storage { disk, image })
+        Ok(Storage { disk, image, compacted: None })
     }
 
     /// Returns the state that a restart would find if all writes so far were durable.
@@ -104,6 +107,7 @@ impl Storage {
         let number = self.disk.write(&encode(&Record::Everything(saved.clone())));
         self.disk.forget_before(number);
         self.image = saved;
+        self.compacted = None;
     }
 
     /// Writes to the disk. Returns the state that will be durable once a subsequent sync completes.
@@ -111,14 +115,31 @@ impl Storage {
         if let Write::Log(change) = &mut write {
             skip_stored_entries(&self.image, change);
         }
+        if self.is_stored(&write) {
+            return durable(&self.image);
+        }
         apply(&mut self.image, &write);
         if matches!(write, Write::Compact { .. }) {
             let number = self.disk.write(&encode(&Record::Everything(self.image.clone())));
             self.disk.forget_before(number);
+            self.compacted = Some(self.image.log.base().0);
         } else {
+            self.compacted.take_if(|_| matches!(write, Write::Snapshot(_)));
             self.disk.write(&encode(&Record::Change(write)));
         }
         durable(&self.image)
+    }
+
+    /// Returns whether a write repeats what is already on disk.
+    fn is_stored(&self, write: &Write) -> bool {
+        match write {
+            Write::Hard(hard) => *hard == self.image.hard,
+            Write::Log(change) => {
+                change.entries.is_empty() && change.from == self.image.log.last_index() + 1
+            }
+            Write::Snapshot(snap) => self.image.snap.as_ref() == Some(snap),
+            Write::Compact { upto } => self.compacted == Some(*upto),
+        }
     }
 }
 
@@ -144,8 +165,7 @@ impl Store for Storage {
     }
 }
 
-/// Removes the leading entries of a change that are already on disk. A correct core may write them
-/// again, and the copies would count towards the limits on the log's size.
+/// Removes the leading entries of a change that are already on disk.
 fn skip_stored_entries(saved: &Saved, change: &mut Change) {
     // Otherwise, `apply` would discard the stored entries, or compact the log sooner than the core.
     let follows =

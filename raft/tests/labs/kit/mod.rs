@@ -39,7 +39,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("effects_wait_for_earlier_writes", effects_wait_for_earlier_writes),
         ("wrong_deliveries_are_detected", wrong_deliveries_are_detected),
         ("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction),
-        ("rewritten_entries_are_stored_once", rewritten_entries_are_stored_once),
+        ("repeated_writes_are_stored_once", repeated_writes_are_stored_once),
         ("refusals_and_leaders_are_reported", no_leader::refusals_and_leaders_are_reported),
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
@@ -170,7 +170,7 @@ fn a_crash_between_snapshot_and_compaction() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn rewritten_entries_are_stored_once() -> anyhow::Result<()> {
+fn repeated_writes_are_stored_once() -> anyhow::Result<()> {
     const ENTRY_BYTES: usize = 1_000;
     let log = |from, terms: &[u64]| {
         let entry = |term: &u64| Entry { term: *term, command: Some(vec![0; ENTRY_BYTES]) };
@@ -198,6 +198,19 @@ fn rewritten_entries_are_stored_once() -> anyhow::Result<()> {
         ensure!(*Storage::open(disk)?.image() == expected, "a restart finds another state");
         let stored = store.live_bytes() as usize / ENTRY_BYTES - 3;
         ensure!(stored == new_entries, "{stored} entries were added, not {new_entries}");
+
+        let last = expected.log.last_index();
+        let term = expected.log.last_term();
+        let vote = Write::Hard(Hard { term, vote: Some(Server(1)) });
+        let writes =
+            [vote, snapshot(last, term), Write::Compact { upto: last }, log(last + 1, &[])];
+        let [first, second] = [(); 2].map(|()| {
+            for write in writes.clone() {
+                store.write(write);
+            }
+            store.live_bytes()
+        });
+        ensure!(first == second, "repeated writes grew the journal from {first} to {second} bytes");
     }
     Ok(())
 }
