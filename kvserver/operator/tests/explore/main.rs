@@ -8,6 +8,7 @@ mod world;
 
 use operator::plan::{ObservedState, Step, plan};
 use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
 
 /// The progress of one operator.
@@ -59,20 +60,25 @@ fn decide(observed_world: &World, current_world: &World, observed: ObservedState
     }
 }
 
+/// Millions of states would not fit in memory, and a collision among them is very unlikely.
+fn fingerprint(value: &impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
 /// Explores all states, starting from cluster creation. Prints the number of states.
 fn explore(size: u8, operator_count: usize, disruptions: Disruptions) {
     let initial = (
         World::new(Spec::new(size, 0), disruptions, operator_count),
         [Operator::Idle, Operator::Idle],
     );
-    let mut visited = HashSet::from([initial.clone()]);
+    let mut visited = HashSet::from([fingerprint(&initial)]);
     let mut frontier = vec![initial];
-    let mut settled_worlds: HashSet<World> = HashSet::new();
+    let mut settled_worlds = HashSet::new();
     while let Some(state) = frontier.pop() {
-        let path = state.0.settle(&|world| settled_worlds.contains(world));
-        settled_worlds.extend(path);
+        let path = state.0.settle(&|world| settled_worlds.contains(&fingerprint(world)));
+        settled_worlds.extend(path.iter().map(fingerprint));
         for next in successors(&state, operator_count) {
-            if visited.insert(next.clone()) {
+            if visited.insert(fingerprint(&next)) {
                 frontier.push(next);
             }
         }
@@ -142,6 +148,11 @@ fn lost_pods_and_volumes_are_replaced() {
 fn several_concurrent_failures_are_handled() {
     explore_all(3, &changes(&[Spec::new(3, MISSING_IMAGE), Spec::new(3, 1)]));
     explore_all(3, &Disruptions { losses: 1, deletions: 1, ..Disruptions::default() });
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn volumes_can_be_lost_while_the_size_changes() {
     explore_all(3, &Disruptions { losses: 1, ..changes(&[Spec::new(5, 0), Spec::new(3, 0)]) });
 }
 

@@ -94,9 +94,12 @@ impl World {
     /// Returns a server that still has its volume.
     fn check_majority_lost(&self, survivors: &[Server]) -> Option<Server> {
         let has_disk = |voter: &&Server| {
-            let disk = self.volumes.get(voter).map(|volume| volume.disk);
-            disk.is_some_and(|disk| {
-                self.known_disks.get(voter).is_none_or(|known_disk| *known_disk == disk)
+            // An empty volume cannot stand in for the recorded one, on which the server may have
+            // confirmed writes that only lost servers knew of.
+            let recorded = self.record.as_ref().and_then(|record| record.volumes.get(voter));
+            self.volumes.get(voter).is_some_and(|volume| {
+                (!volume.unused || recorded.is_none_or(|uid| *uid == volume.disk.to_string()))
+                    && self.known_disks.get(voter).is_none_or(|disk| *disk == volume.disk)
             })
         };
         let count = self.voters.iter().filter(has_disk).count();
