@@ -151,7 +151,7 @@ fn several_concurrent_failures_are_handled() {
 }
 
 #[test]
-#[ignore = "takes several minutes"]
+#[ignore = "takes half an hour"]
 fn volumes_can_be_lost_while_the_size_changes() {
     explore_all(3, &Disruptions { losses: 1, ..changes(&[Spec::new(5, 0), Spec::new(3, 0)]) });
 }
