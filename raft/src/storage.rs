@@ -124,7 +124,9 @@ impl Storage {
             self.disk.forget_before(number);
             self.compacted = Some(self.image.log.base().0);
         } else {
-            self.compacted.take_if(|_| matches!(write, Write::Snapshot(_)));
+            if matches!(write, Write::Snapshot(_)) {
+                self.compacted = None;
+            }
             self.disk.write(&encode(&Record::Change(write)));
         }
         durable(&self.image)

@@ -94,7 +94,7 @@ impl World {
     /// Returns a server that still has its volume.
     fn check_majority_lost(&self, survivors: &[Server]) -> Option<Server> {
         let has_disk = |voter: &&Server| {
-            // An empty volume cannot stand in for the recorded one, on which the server may have
+            // An empty volume cannot replace the recorded one, on which the server may have
             // confirmed writes that only lost servers knew of.
             let recorded = self.record.as_ref().and_then(|record| record.volumes.get(voter));
             self.volumes.get(voter).is_some_and(|volume| {
