@@ -89,6 +89,33 @@ pub(crate) fn a_failure_of_git_holds_an_earlier_version() {
     assert!(held.as_ref().is_some_and(|reason| reason.contains("unknown option")), "{held:?}");
 }
 
+pub(crate) fn a_failure_of_git_never_shortens_the_history() {
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&fixture);
+    let run = |arguments: &[&str]| {
+        let output = try_git("2026-10-01T10:00:00Z", fixture.path(), arguments);
+        output.expect("git succeeds").trim().to_owned()
+    };
+    let tree = run(&["rev-parse", "HEAD^{tree}"]);
+    let commit_after = |parent: &str| {
+        let signature = "A <a@example.org> 1790000000 +0000";
+        let text = format!(
+            "tree {tree}\nparent {parent}\nauthor {signature}\ncommitter {signature}\n\nWork\n"
+        );
+        std::fs::write(fixture.path().join(".git/text"), text).expect("it is writable");
+        run(&["hash-object", "-w", "--literally", "-t", "commit", ".git/text"])
+    };
+    let lines_with_first_parent = |parent: &str| {
+        run(&["update-ref", "HEAD", &commit_after(&commit_after(&commit_after(parent)))]);
+        let submission = Submission::from_path(fixture.path());
+        History::for_grading(&submission, &student_file_list()).map(|found| found.is_some())
+    };
+
+    assert_eq!(lines_with_first_parent(&"1".repeat(40)), Ok(true), "a missing commit is damage");
+    let error = lines_with_first_parent("unreadable").expect_err("git fails");
+    assert!(error.to_string().contains("bad parents"), "{error}");
+}
+
 /// Returns the files in a folder, including `.git`, below this name.
 pub(crate) fn contents(folder: &Path, name: &str) -> Vec<(String, Vec<u8>)> {
     let entry = |entry: std::fs::DirEntry| {

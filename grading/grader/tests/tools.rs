@@ -18,6 +18,7 @@ fn main() -> std::process::ExitCode {
         released::a_released_class_keeps_its_tests_and_points,
         repository::the_last_commit_counts,
         repository::a_failure_of_git_holds_an_earlier_version,
+        repository::a_failure_of_git_never_shortens_the_history,
         repository::earlier_commits_are_read_from_folders_and_archives,
         repository::reads_bare_repositories,
         repository::repository_configuration_never_runs_programs,

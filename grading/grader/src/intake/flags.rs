@@ -43,6 +43,11 @@ pub enum Concern {
 }
 
 impl Flag {
+    /// Whether earlier commits may exist that cannot be read.
+    pub(crate) fn is_about_missing_history(&self) -> bool {
+        matches!(self.concern, Concern::Time { claimed: None, .. })
+    }
+
     pub(super) fn version(message: String) -> Flag {
         Flag { message, concern: Concern::Version }
     }

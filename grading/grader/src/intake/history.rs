@@ -9,6 +9,9 @@ use super::{
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 
+/// See [`History::lines`].
+type Lines = [Vec<SubmissionTime>; 2];
+
 /// The commits of a submission.
 pub struct History {
     repository: Repository,
@@ -26,6 +29,27 @@ impl History {
     ) -> Option<History> {
         submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
         History::open(submission, student_files).ok()?
+    }
+
+    /// Like [`History::for_submission`], together with its [lines](History::lines).
+    ///
+    /// # Errors
+    /// Returns an error if the machine may be at fault, because a commit that was on time could then
+    /// be overlooked.
+    pub fn for_grading(
+        submission: &Submission,
+        student_files: &StudentFiles,
+    ) -> Result<Option<(History, Lines)>, RepositoryError> {
+        if submission.submitted().is_none_or(|submitted| submitted.source != TimeSource::Commit) {
+            return Ok(None);
+        }
+        let history = match History::open(submission, student_files) {
+            Ok(Some(history)) => history,
+            Ok(None) | Err(RepositoryError::Defect(_)) => return Ok(None),
+            Err(failure) => return Err(failure),
+        };
+        let lines = history.read_lines()?;
+        Ok(Some((history, lines)))
     }
 
     /// Returns the history of a submission, wherever its time comes from; `None` if it has none.
@@ -81,8 +105,12 @@ impl History {
     /// Returns the commits of the branch itself, and then all its ancestors. Either may have the
     /// version that a student had at some time: the second also contains merged branches, but those
     /// may be the instructor's.
-    pub fn lines(&self) -> [Vec<SubmissionTime>; 2] {
-        [true, false].map(|first_parent| self.repository.commits(first_parent))
+    pub fn lines(&self) -> Lines {
+        self.read_lines().unwrap_or_default()
+    }
+
+    fn read_lines(&self) -> Result<Lines, RepositoryError> {
+        Ok([self.repository.commits(true)?, self.repository.commits(false)?])
     }
 
     /// Returns the student files of a commit; `None` if it has none, or cannot be read.

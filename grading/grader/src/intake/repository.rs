@@ -171,17 +171,24 @@ impl Repository {
         self.git.output(&["rev-list", "--objects", "--quiet", &self.commit]).map(drop)
     }
 
-    /// Returns the last commit and its ancestors, newest first, as far as they can be read.
-    /// [`Repository::check_complete`] reports the errors.
-    pub(super) fn commits(&self, first_parent: bool) -> Vec<SubmissionTime> {
+    /// Returns the last commit and its ancestors, newest first. In a damaged repository, these are
+    /// the ones that can be read; [`Repository::check_complete`] reports the damage.
+    pub(super) fn commits(&self, first_parent: bool) -> Result<Vec<SubmissionTime>> {
         let mut arguments = vec!["rev-list", "--timestamp", "--max-count=10000"];
         if first_parent {
             arguments.push("--first-parent");
         }
         arguments.extend([&self.commit, "--"]);
-        let Ok((_process, _, stdout)) = self.git.start(&arguments) else { return Vec::new() };
-        let lines = BufReader::new(stdout).lines().map_while(std::io::Result::ok);
-        lines.filter_map(|line| parse_commit(&line)).collect()
+
+        let (process, _, mut stdout) = self.git.start(&arguments)?;
+        let mut lines = String::new();
+        stdout.read_to_string(&mut lines).map_err(|error| process.failure(error))?;
+        match process.finish() {
+            Ok(_) | Err(RepositoryError::Defect(_)) => {
+                Ok(lines.lines().filter_map(parse_commit).collect())
+            }
+            Err(failure) => Err(failure),
+        }
     }
 
     /// Reads the files of a commit.

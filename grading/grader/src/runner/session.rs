@@ -8,8 +8,7 @@ use crate::grades::record::{
     GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
 };
 use crate::grades::store::{Store, hash};
-use crate::intake::SubmissionTime;
-use crate::intake::{History, Submission};
+use crate::intake::{Flag, History, Submission, SubmissionTime};
 use crate::people::Rubric;
 use crate::runner::earlier;
 use crate::runner::kit::Kit;
@@ -462,8 +461,19 @@ impl Session<'_> {
                 earlier::still_applies(old, &submitted, has_same_files)
             });
 
-            let history = History::for_submission(submission, &kit.student_files);
-            let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
+            let (history, lines) = match History::for_grading(submission, &kit.student_files) {
+                Ok(found) => found.unzip(),
+                // A lasting failure has been flagged for staff, and must not stop the whole class.
+                Err(_) if submission.flags.iter().any(Flag::is_about_missing_history) => {
+                    (None, None)
+                }
+                Err(error) => {
+                    return Err(CliError::failed(format!(
+                        "cannot read the commits of {id}: {error}. Fix this, and grade again"
+                    )));
+                }
+            };
+            let mut lines = lines.unwrap_or_default();
             for line in &mut lines {
                 line.extend(stored.iter().map(|old| old.submitted.clone()));
             }
