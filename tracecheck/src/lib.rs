@@ -24,6 +24,8 @@ pub mod columns;
 pub mod linear;
 pub mod otlp;
 pub mod read;
+#[doc(hidden)]
+pub mod reference;
 pub mod shiviz;
 pub mod stats;
 pub mod story;
@@ -37,8 +39,8 @@ pub use phrase::{is_rule_declaration, phrase};
 pub use stopwatch::Stopwatch;
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
-    End, Judge, LocatedViolation, Offline, Overall, RuleInfo, UnknownRule, Verdict, Verdicts,
-    Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,
+    End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleInfo, UnknownRule, Verdict,
+    Verdicts, Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,
 };
 pub use tracecheck_schema as schema;
 pub use tracecheck_schema::text;

@@ -5,7 +5,8 @@
 
 use crate::text::{NOT_TEXT, Text};
 use std::io::{BufRead, Read};
-use tracecheck_schema::{Header, Line, LineError, Record, SCHEMA, read_line};
+use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
+use tracecheck_schema::{read_declared_events, read_line};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
@@ -69,8 +70,8 @@ pub enum Problem {
     NotARecord(String),
     /// This version does not support the action.
     #[error(
-        "has an unknown action `{0}`; use the version of tracecheck from the kit that recorded the \
-         trace"
+        "has an unknown action `{0}`; `tracecheck events` lists the known ones. If a newer kit \
+         recorded the trace, use its version of tracecheck"
     )]
     UnknownAction(String),
     /// The schema version is not supported.
@@ -94,6 +95,7 @@ pub struct Reader<R> {
     input: Text<R>,
     line: u64,
     buffer: Vec<u8>,
+    declared_events: Option<Vec<Action>>,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -103,14 +105,25 @@ impl<R: BufRead> Reader<R> {
     ///
     /// Returns an error if the first line is not a header with the supported schema version.
     pub fn open(input: R) -> Result<(Header, Reader<R>), ReadError> {
-        let mut reader = Reader { input: Text::new(input), line: 0, buffer: Vec::new() };
+        let input = Text::new(input);
+        let mut reader = Reader { input, line: 0, buffer: Vec::new(), declared_events: None };
         if !reader.fill()? {
             return Err(ReadError { line: 0, problem: Problem::Empty });
         }
         match reader.parse(true)? {
-            Line::Header(header) => Ok((header, reader)),
+            Line::Header(header) => {
+                let text = String::from_utf8_lossy(&reader.buffer);
+                reader.declared_events = read_declared_events(&text)
+                    .map_err(|error| reader.error(problem(&text, true, true, error)))?;
+                Ok((header, reader))
+            }
             Line::Record(_) => Err(reader.error(Problem::NotAHeader("it is a record".to_owned()))),
         }
+    }
+
+    /// Returns the events that the header says its recorder writes, if it has such a list.
+    pub fn declared_events(&self) -> Option<&[Action]> {
+        self.declared_events.as_deref()
     }
 
     /// Returns the next record with its line, or `None` at the end. Nothing more can be read after

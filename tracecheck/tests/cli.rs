@@ -46,13 +46,16 @@ fn check_lists_every_rule_and_explains_failures() {
     let fail = cli.file("fail.jsonl", failing_trace().text());
     let CliOutput { code, out, err } = cli.run(&["check", &fail]);
     assert_eq!((code, err.as_str()), (1, ""));
+    let vacuous = out.lines().find_map(|line| line.strip_prefix("  nothing to check: "));
+    let vacuous: Vec<&str> = vacuous.expect("some rules are vacuous").split(' ').collect();
     for info in rules() {
-        assert!(
-            out.lines().any(|line| line.starts_with(&format!("  {:<4}", info.id))),
-            "{}:\n{out}",
-            info.id
-        );
+        let has_row = out.lines().any(|line| line.starts_with(&format!("  {:<4}", info.id)));
+        assert_ne!(has_row, vacuous.contains(&info.id), "{}:\n{out}", info.id);
     }
+    assert!(
+        out.find("E3 s2 voted twice") < out.find("  T1  pass"),
+        "the violation is first:\n{out}"
+    );
     assert!(
         out.contains("FAIL            -  s2 voted twice in term 4: first for s1, then for s3."),
         "{out}"
@@ -118,11 +121,7 @@ fn unreadable_files_produce_a_one_line_error() {
             text.replace("CoordFail", "CoordNap").into(),
             "line 5 has an unknown action `CoordNap`",
         ),
-        (
-            "field",
-            text.replacen("\"seq\":1,", "\"seq\":1,\"sec\":1,", 1).into(),
-            "line 2 is not a record",
-        ),
+        ("field", text.replacen("\"seq\":1,", "\"sec\":1,", 1).into(), "line 2 is not a record"),
         ("broken", text.replacen("\"seq\":1,", "\"seq\":,", 1).into(), "line 2 is not valid JSON"),
         (
             "twice",

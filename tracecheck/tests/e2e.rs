@@ -1,15 +1,20 @@
-//! The tests of `tracecheck view`, most of which need a browser.
+//! The tests that need other programs: a browser, Python, or a validator for JSON Schema.
 
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod cases;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod command;
+mod contract;
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod schema;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod script;
 mod view;
 
 fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
+        contract::the_recorder_in_the_book_works,
+        contract::the_json_schema_agrees_with_the_reader,
         view::clients::operations_without_a_valid_order_are_shown_as_bars,
         view::clients::a_valid_order_is_shown_for_the_selected_operation,
         view::clients::histories_from_other_tools_can_be_shown,

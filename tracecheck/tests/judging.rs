@@ -61,8 +61,12 @@ fn recorded_failures_are_reported_unless_a_rule_is_violated() {
         verdicts.failed().map(ToString::to_string).collect::<Vec<_>>()
     };
     assert_eq!(violations_of(&script), ["run: There is no leader."]);
+    // As in the test's report, the failure comes before a violation of an R rule.
+    script.record(1, Event::ServerFail { server_id: s(1) });
+    let violations = violations_of(&script);
+    assert_eq!(violations, ["run: There is no leader.", "R7: s1 recorded ServerFail for itself."]);
     script.elected(1, 1);
-    assert!(matches!(&violations_of(&script)[..], [message] if message.starts_with("E6: ")));
+    assert!(violations_of(&script)[0].starts_with("E6: "));
 }
 
 /// A failed rule keeps its first violation, and the other rules keep running.
@@ -85,7 +89,7 @@ fn each_rule_keeps_its_first_violation() {
     let verdicts = judge.finish(End::Stopped);
     assert_eq!(
         verdicts.failed().map(|violation| violation.rule.id).collect::<Vec<_>>(),
-        ["S3", "E6"]
+        ["S3", "E6", "R3"]
     );
 }
 

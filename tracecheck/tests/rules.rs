@@ -88,29 +88,43 @@ fn online_and_offline_verdicts_agree() {
 const OVERLAPPING_RULES: [(&str, &str); 5] =
     [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11"), ("E4", "M2")];
 
+/// The R rules check the design's events against each other, so they also notice many bugs that
+/// another rule explains.
+fn restates(other: &str, rule: &str) -> bool {
+    other != rule
+        && other.starts_with('R')
+        && (!rule.starts_with('R') || (rule, other) == ("R5", "R6"))
+}
+
 /// A failing trace violates only its own rule.
 #[test]
 fn failing_traces_violate_only_their_own_rule() {
+    let mut problems = Vec::new();
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let verdicts = judge(&script, Some(rule));
         assert!(verdicts.get(rule).is_none(), "{rule} was judged although it is disabled");
         let is_unexpected = |violation: &&tracecheck::Violation| {
-            !OVERLAPPING_RULES.contains(&(rule, violation.rule.id))
+            let other = violation.rule.id;
+            !OVERLAPPING_RULES.contains(&(rule, other)) && !restates(other, rule)
         };
-        let others: Vec<String> =
-            verdicts.failed().filter(is_unexpected).map(ToString::to_string).collect();
-        assert!(others.is_empty(), "{rule}, {name}: also {others:?}");
+        for other in verdicts.failed().filter(is_unexpected) {
+            problems.push(format!("{rule}, {name}: also {other}"));
+        }
     }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
 /// A trace that passes one rule does not violate any other rule.
 #[test]
 fn passing_traces_violate_no_rule() {
     let should_pass = |case: &Case| matches!(case.expect, Expect::Pass(_) | Expect::Vacuous);
+    let mut problems = Vec::new();
     for Case { rule, name, script, .. } in all().into_iter().filter(should_pass) {
-        let failed: Vec<String> = judge_file(&script).failed().map(ToString::to_string).collect();
-        assert!(failed.is_empty(), "{rule}, {name}: {failed:?}");
+        for violation in judge_file(&script).failed() {
+            problems.push(format!("{rule}, {name}: {violation}"));
+        }
     }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
 /// A violation is returned with the record that completes it.
@@ -218,7 +232,8 @@ fn every_example_violates_its_rule_and_no_other() {
             info.id
         );
         let (_, verdicts) = judge_text(info.example).expect("the example is a valid trace");
-        let failed: Vec<&str> = verdicts.failed().map(|violation| violation.rule.id).collect();
+        let mut failed: Vec<&str> = verdicts.failed().map(|violation| violation.rule.id).collect();
+        failed.retain(|other| !restates(other, info.id));
         assert_eq!(failed, [info.id]);
     }
 }

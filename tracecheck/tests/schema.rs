@@ -8,7 +8,7 @@ use tracecheck::schema::{
 };
 
 /// Returns one event for every action.
-fn every_event() -> Vec<Event> {
+pub(crate) fn every_event() -> Vec<Event> {
     let server_id = s(1);
     let candidate_server_id = s(2);
     let term = 3;
@@ -268,15 +268,15 @@ fn the_fields_of_a_body_are_checked() {
     };
     let expected = read(r#"{"from":"s2","joined":true,"coordTerm":null}"#);
     assert!(expected.is_ok(), "{expected:?}");
-    for body in [r#"{"joined":true,"from":"s2"}"#, r#"{ "fr\u006fm" : "s2" , "joined" : true }"#] {
+    for body in [
+        r#"{"joined":true,"from":"s2"}"#,
+        r#"{ "fr\u006fm" : "s2" , "joined" : true }"#,
+        r#"{"from":"s2","note":{"any":[1]},"joined":true}"#,
+    ] {
         assert_eq!(read(body), expected, "{body}");
     }
     for (body, message) in [
         (r#"{"from":"s2"}"#, "missing field `joined`"),
-        (
-            r#"{"from":"s2","joined":true,"coord_term":1}"#,
-            "unknown field `coord_term`, expected `from`, `joined`, `coordTerm`",
-        ),
         (r#"{"from":"s2","from":"s3","joined":true}"#, "duplicate field `from`"),
         (
             r#"{"from":"s2","joined":true,"coordTerm":"1"}"#,

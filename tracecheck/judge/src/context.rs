@@ -24,6 +24,7 @@ pub(crate) use per_server::PerServer;
 pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, Write};
 pub(crate) use server::{DiskState, ServerView, Step, Trigger};
 
+use crate::coverage::Coverage;
 use crate::order::{Admission, Order, StampError};
 use crate::quorum::ServerSet;
 use crate::wording::pluralize;
@@ -69,6 +70,7 @@ pub(crate) struct Context {
     /// The current record's position in the causal order.
     pub(crate) now: Admission,
     pub(crate) members: Members,
+    pub(crate) coverage: Coverage,
     /// Whether a write counts only once it is on disk.
     pub(crate) real_disks: bool,
     /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are
@@ -113,6 +115,7 @@ impl Context {
             order: Order::new(),
             now: Admission { position: 0, opens: false, oddity: None, missing: None },
             members: Members::new(&header.voters),
+            coverage: Coverage::KIT,
             real_disks: header.durability == Durability::Real,
             causes_may_follow: false,
             lost_tails: false,

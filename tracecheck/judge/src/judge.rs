@@ -2,8 +2,9 @@
 //! verdicts.
 
 use crate::context::Context;
+use crate::coverage::{Coverage, NotChecked};
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
-use crate::rules::{UnknownRule, rules};
+use crate::rules::{UnknownRule, design, rules};
 use crate::verdict::{Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
 use raftlab_types::sorted::SortedMap;
@@ -31,6 +32,7 @@ pub struct Judge {
     active: Vec<ActiveRule>,
     /// For each action, the indexes in `active` of the rules that need it.
     rules_by_action: Vec<Vec<u8>>,
+    not_checked: Vec<NotChecked>,
 }
 
 struct ActiveRule {
@@ -113,7 +115,33 @@ impl Judge {
 
     fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
         let active: Vec<ActiveRule> = infos.map(ActiveRule::new).collect();
-        Judge { cx: Context::new(header), rules_by_action: index_by_action(&active), active }
+        let rules_by_action = index_by_action(&active);
+        Judge { cx: Context::new(header), rules_by_action, active, not_checked: Vec::new() }
+    }
+
+    /// Creates the coverage of another recorder, before any of its records are known.
+    pub(crate) fn empty_coverage(&self, declared: Option<&[Action]>) -> Coverage {
+        Coverage::new(declared, self.cx.real_disks)
+    }
+
+    /// Keeps only the rules that can be checked with these events. Must precede the first record.
+    pub(crate) fn restrict(&mut self, coverage: Coverage) {
+        self.cx.coverage = coverage;
+        self.cx.real_disks &= coverage.shows_disks();
+
+        for mut active in std::mem::take(&mut self.active) {
+            let missing = coverage.missing_for(active.info);
+            if !missing.is_empty() {
+                self.not_checked.push(NotChecked { rule: active.info, missing });
+                continue;
+            }
+            let shows_requests = coverage.has(Action::KvSend) && coverage.has(Action::KvRecv);
+            if active.info.id == "K3" && !shows_requests {
+                active.rule = design::requests::order_only();
+            }
+            self.active.push(active);
+        }
+        self.rules_by_action = index_by_action(&self.active);
     }
 
     /// Accepts causes that come after their effects, which is possible in a file.
@@ -147,8 +175,8 @@ impl Judge {
     }
 
     /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether
-    /// this record completes one. The test harness is not optimised, so it leaves this work for
-    /// every record to this crate.
+    /// this record completes one that ends the run. The test harness is not optimised, so it leaves
+    /// this work for every record to this crate.
     #[doc(hidden)]
     pub fn observe_shared(
         judge: &Rc<RefCell<Judge>>,
@@ -156,6 +184,9 @@ impl Judge {
         first: &Rc<RefCell<Option<Violation>>>,
     ) -> bool {
         let Some(violation) = judge.borrow_mut().observe(record) else { return false };
+        if design::is_design_rule(violation.rule.id) {
+            return false;
+        }
         first.borrow_mut().get_or_insert(violation);
         true
     }
@@ -177,7 +208,7 @@ impl Judge {
             active.finish(&mut self.cx, end);
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
-        Verdicts(verdicts)
+        Verdicts(verdicts, self.not_checked)
     }
 }
 

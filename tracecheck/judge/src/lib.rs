@@ -8,6 +8,7 @@
 //! build. Code that only reads or displays traces belongs in `tracecheck`.
 
 mod context;
+mod coverage;
 mod deprecated;
 mod judge;
 mod offline;
@@ -24,6 +25,7 @@ pub mod sequence;
 pub mod wording;
 
 pub use context::{is_from_real_cluster, op_of, shards};
+pub use coverage::NotChecked;
 pub use judge::Judge;
 pub use offline::{LocatedViolation, Offline};
 pub use rule::{End, RuleInfo, Witness};

@@ -1,7 +1,9 @@
 //! Judges a trace from a file, in which causes may come after their effects.
 
+use crate::coverage::Coverage;
 use crate::judge::Judge;
 use crate::rule::{End, RuleInfo, Wants, Witness};
+use crate::rules::design::is_design_rule;
 use crate::sequence::Sequencer;
 use crate::verdict::{Verdict, Verdicts, Violation};
 use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
@@ -14,6 +16,8 @@ pub struct Offline {
     violations: Vec<LocatedViolation>,
     /// The reason for the failure, if the trace says that the run failed.
     failed: Option<Violation>,
+    /// The records of another recorder. They wait until it is known which events it writes.
+    deferred: Option<(Coverage, Vec<(u64, Record)>)>,
 }
 
 /// The pseudo-rule that is reported when the trace itself says that the run failed.
@@ -50,11 +54,25 @@ impl Offline {
     }
 
     fn from_judge(judge: Judge) -> Offline {
-        Offline { judge, sequencer: Sequencer::new(), violations: Vec::new(), failed: None }
+        let sequencer = Sequencer::new();
+        Offline { judge, sequencer, violations: Vec::new(), failed: None, deferred: None }
+    }
+
+    /// Judges a trace that the kit did not write, and skips the rules that need events it does not
+    /// record: see [`Verdicts::not_checked`]. It records the events that occur in it, and either
+    /// those that its header has `declared` or those of the design. The trace is kept in memory.
+    pub fn for_other_recorder(mut self, declared: Option<&[Action]>) -> Offline {
+        self.deferred = Some((self.judge.empty_coverage(declared), Vec::new()));
+        self
     }
 
     /// Adds the record read from this line.
     pub fn push(&mut self, line: u64, record: Record) {
+        if let Some((coverage, records)) = &mut self.deferred {
+            coverage.add(&record);
+            records.push((line, record));
+            return;
+        }
         if let Event::RunFailed { why } = &record.event {
             self.failed = Some(scenario_violation(why, record.at));
         }
@@ -66,12 +84,20 @@ impl Offline {
     /// `cut` means that the file ends in the middle of a line, in which case the trace counts as
     /// truncated even if it has a RunEnd.
     pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<LocatedViolation>) {
+        if let Some((coverage, records)) = self.deferred.take() {
+            self.judge.restrict(coverage);
+            for (line, record) in records {
+                self.push(line, record);
+            }
+        }
+
         let Offline { judge, sequencer, violations, .. } = &mut self;
         sequencer.finish(|line, record| observe(judge, violations, line, &record));
         let end = if cut { End::Truncated } else { self.judge.end() };
         let mut verdicts = self.judge.finish(end);
         // A rule violation is more informative than the scenario's failure message.
-        if let Some(failed) = self.failed.filter(|_| verdicts.failed().next().is_none()) {
+        let is_explained = verdicts.failed().any(|violation| !is_design_rule(violation.rule.id));
+        if let Some(failed) = self.failed.filter(|_| !is_explained) {
             verdicts.0.insert(0, (&SCENARIO, Verdict::Fail(failed)));
         }
         (verdicts, self.violations)

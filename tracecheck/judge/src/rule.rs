@@ -177,9 +177,10 @@ impl Tally {
 
 /// The rules that protect acknowledged data. Violations of the other rules only waste time or
 /// messages, or make the trace harder to read.
-const DATA_SAFETY_RULES: [&str; 30] = [
+const DATA_SAFETY_RULES: [&str; 31] = [
     "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9",
     "L10", "L11", "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7", "G1", "G2", "G4", "G5",
+    "R6",
 ];
 
 /// Whether a cluster that violates this rule can lose or corrupt acknowledged data.

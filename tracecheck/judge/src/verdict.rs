@@ -2,6 +2,7 @@
 //!
 //! Each verdict concerns one rule in one complete run. An unknown verdict is never a pass.
 
+use crate::coverage::NotChecked;
 use crate::rule::{Failure, RuleInfo, Witness, protects_data};
 use std::fmt;
 
@@ -62,7 +63,7 @@ impl Verdict {
 
 /// The verdicts of one run, in catalogue order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdicts(pub(crate) Vec<(&'static RuleInfo, Verdict)>);
+pub struct Verdicts(pub(crate) Vec<(&'static RuleInfo, Verdict)>, pub(crate) Vec<NotChecked>);
 
 impl Verdicts {
     /// Adds the verdict on a [custom](RuleInfo::custom) rule.
@@ -78,6 +79,12 @@ impl Verdicts {
     /// Iterates over the judged rules and their verdicts, in catalogue order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static RuleInfo, &Verdict)> {
         self.0.iter().map(|(info, verdict)| (*info, verdict))
+    }
+
+    /// Returns the rules that have no verdict, because the trace is from another recorder that does
+    /// not write the events they need.
+    pub fn not_checked(&self) -> &[NotChecked] {
+        &self.1
     }
 
     /// Returns the verdict on one rule, or `None` if the rule was not judged.

@@ -3,7 +3,7 @@
 //! - Choice: fields are read and written one by one, with code for each type of field.
 //! - Reason: serde's derived code for every event took two thirds of this crate's build time.
 
-use serde::de::{DeserializeOwned, Deserializer, Error as _, MapAccess, Visitor};
+use serde::de::{DeserializeOwned, Deserializer, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Error, Result};
@@ -52,7 +52,7 @@ pub(crate) fn write(out: &mut Vec<u8>, fields: &[(&str, &dyn Value)]) -> Result<
 pub(crate) struct Fields<'a>(Vec<(&'static str, &'a RawValue)>);
 
 impl<'a> Fields<'a> {
-    /// Splits an object into its fields, which must be among `names`.
+    /// Splits an object into its fields, and skips those that are not among `names`.
     #[inline(never)]
     pub(crate) fn split(body: &'a str, names: &'static [&'static str]) -> Result<Fields<'a>> {
         serde_json::Deserializer::from_str(body).deserialize_map(FieldsVisitor(names))
@@ -91,12 +91,8 @@ impl<'a> Visitor<'a> for FieldsVisitor {
         let mut fields = Vec::with_capacity(self.0.len());
         while let Some(Key(key)) = map.next_key()? {
             let Some(&name) = self.0.iter().find(|name| camel_case(name).eq(key.bytes())) else {
-                let names: Vec<String> = self.0.iter().map(|name| quoted(name)).collect();
-                let expected =
-                    if names.is_empty() { "no fields".to_owned() } else { names.join(", ") };
-                return Err(A::Error::custom(format!(
-                    "unknown field `{key}`, expected {expected}"
-                )));
+                map.next_value::<IgnoredAny>()?;
+                continue;
             };
             if fields.iter().any(|(other, _)| *other == name) {
                 return Err(A::Error::custom(format!("duplicate field `{key}`")));

@@ -30,6 +30,30 @@ pub enum Trace {
 }
 
 impl Trace {
+    /// All families, starting with the five of the course design.
+    pub const ALL: &[Trace] = &[
+        Trace::Strace,
+        Trace::Ctrace,
+        Trace::Etrace,
+        Trace::Ltrace,
+        Trace::Ktrace,
+        Trace::Ntrace,
+        Trace::Utrace,
+    ];
+
+    /// Describes the family's events.
+    pub fn contents(self) -> &'static str {
+        match self {
+            Trace::Strace => "servers: starts, joins and election timeouts",
+            Trace::Ctrace => "the coordinator and the system: failed servers, readiness",
+            Trace::Etrace => "elections: pre-votes, votes, candidates and winners",
+            Trace::Ltrace => "the log: entries sent, confirmed, written, committed and applied",
+            Trace::Ktrace => "key/value clients: puts and gets received, forwarded and answered",
+            Trace::Ntrace => "the network: messages sent, received and lost; faults",
+            Trace::Utrace => "the `tracing` events and spans of your own protocol",
+        }
+    }
+
     /// Returns the name used in records.
     pub fn name(self) -> &'static str {
         match self {
@@ -91,15 +115,15 @@ fn next_element<'de, T: Deserialize<'de>>(elements: &mut impl SeqAccess<'de>) ->
 }
 
 macro_rules! events {
-    ($( $(#[$doc:meta])* $trace:ident $name:ident { $( $(#[$fdoc:meta])* $field:ident : $type:ty ),* $(,)? } )*) => {
+    ($( $(#[doc = $doc:literal])* $trace:ident $name:ident { $( $(#[$fdoc:meta])* $field:ident : $type:ty ),* $(,)? } )*) => {
         /// What happened: the action and its fields, which are `action` and `body` in JSON.
         #[derive(Clone, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "the field names are part of the trace format and describe themselves")]
-        pub enum Event { $( $(#[$doc])* $name { $( $(#[$fdoc])* $field: $type ),* } ),* }
+        pub enum Event { $( $(#[doc = $doc])* $name { $( $(#[$fdoc])* $field: $type ),* } ),* }
 
         /// The name of an event, without its fields.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Action { $( $(#[$doc])* $name ),* }
+        pub enum Action { $( $(#[doc = $doc])* $name ),* }
 
         impl Event {
             /// Returns the name of the event.
@@ -162,12 +186,56 @@ macro_rules! events {
                 match self { $( Action::$name => Trace::$trace ),* }
             }
 
+            /// Describes the event. Field names are spelled as in Rust.
+            #[doc(hidden)]
+            pub fn description(self) -> &'static str {
+                match self { $( Action::$name => concat!($( $doc ),*) ),* }
+            }
+
+            /// Returns the name and the type of each field, as in Rust.
+            #[doc(hidden)]
+            pub fn fields(self) -> &'static [(&'static str, &'static str)] {
+                match self { $( Action::$name => &[$( (stringify!($field), stringify!($type)) ),*] ),* }
+            }
+
             /// Returns the action with this name.
             pub fn from_name(name: &str) -> Option<Action> {
                 match name { $( stringify!($name) => Some(Action::$name), )* _ => None }
             }
         }
     };
+}
+
+impl Action {
+    /// The events of the course design. The kit added the others.
+    pub const DESIGN: &[Action] = &[
+        Action::ServerStart,
+        Action::ServerJoining,
+        Action::ServerJoined,
+        Action::CoordFail,
+        Action::ServerFail,
+        Action::SystemReady,
+        Action::Proposal,
+        Action::VoteRequest,
+        Action::VoteConfirm,
+        Action::VoteReject,
+        Action::ProposalAccepted,
+        Action::ProposalRejected,
+        Action::CoordElected,
+        Action::AppendEntry,
+        Action::AppendConfirm,
+        Action::AppendReject,
+        Action::CoordCommit,
+        Action::ServerCommit,
+        Action::KvslibStart,
+        Action::KvslibStop,
+        Action::PutRecvd,
+        Action::PutFwd,
+        Action::PutFwdRecvd,
+        Action::PutResult,
+        Action::GetRecvd,
+        Action::GetResult,
+    ];
 }
 
 events! {
@@ -199,9 +267,11 @@ events! {
     Etrace Proposal { server_id: Server, term: Term }
     /// The server requests votes from the other servers.
     Etrace VoteRequest { server_id: Server, term: Term }
-    /// The server votes for the candidate.
+    /// The server votes for the candidate, in answer to its request for `term`. A candidate records
+    /// this for itself after its Proposal.
     Etrace VoteConfirm { server_id: Server, candidate_server_id: Server, term: Term }
-    /// The server refuses to grant its vote. `reason` is null if the kit found no valid reason.
+    /// The server refuses to grant its vote. `term` is that of the request. In the kit's traces,
+    /// `reason` is null if there was no valid reason.
     Etrace VoteReject { server_id: Server, candidate_server_id: Server, term: Term, reason: Option<RejectReason> }
     /// The server received votes from a quorum.
     Etrace ProposalAccepted { server_id: Server, term: Term }
@@ -212,12 +282,13 @@ events! {
     /// The server is no longer the coordinator of that term.
     Etrace CoordStepDown { server_id: Server, term: Term }
 
-    /// The server sends an AppendEntries. One event per message.
+    /// The server sends an AppendEntries, with or without entries. One event per message.
     Ltrace AppendEntry { to: Server, term: Term, prev_index: Index, prev_term: Term, entries: Vec<EntryId>, leader_commit: Index }
     /// The server accepted an AppendEntries from the coordinator of `term`; its log matches up to
-    /// `match_index`.
+    /// `match_index`, which is the request's `prev_index` plus the number of its entries.
     Ltrace AppendConfirm { to: Server, term: Term, match_index: Index }
-    /// The server rejected an AppendEntries.
+    /// The server rejected an AppendEntries. `term` is that of the request, even if the server's own
+    /// term is higher.
     Ltrace AppendReject { to: Server, term: Term }
     /// The state on disk when this incarnation started. Recorded immediately after ServerStart,
     /// unless the disk was empty. `entries` follow the snapshot, which covers everything up to

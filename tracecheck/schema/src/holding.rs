@@ -18,7 +18,6 @@ pub enum ShardStatus {
 
 /// What a server has of a shard. The default is an absent shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Holding {
     /// Whether it serves the shard.
     pub status: ShardStatus,

@@ -28,7 +28,7 @@ pub use digest::state_digest;
 pub use event::{Action, EntryId, Event, Failed, Fields, LEVEL_FIELD, Trace, format_fields};
 pub use holding::{Holding, ShardStatus};
 pub use id::{Node, ParseNodeError, Stamp};
-pub use line::{Line, LineError, read_line, write_header, write_record};
+pub use line::{Line, LineError, read_declared_events, read_line, write_header, write_record};
 pub use message::{Kind, KvKind, RejectReason, Says};
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
 pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};

@@ -48,13 +48,12 @@ impl fmt::Display for LineError {
 impl std::error::Error for LineError {}
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Fields<'a> {
     node: Node,
     inc: u32,
     seq: u64,
     t_ns: u64,
-    #[serde(borrow)]
+    #[serde(borrow, default)]
     trace: Cow<'a, str>,
     #[serde(borrow)]
     action: Cow<'a, str>,
@@ -117,12 +116,36 @@ pub fn write_record(record: &Record, out: &mut Vec<u8>) {
     out.extend_from_slice(b"}\n");
 }
 
-/// Reads one line: the header if it is the `is_first` line of the file, otherwise a record.
-pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
-    let explain = |error: serde_json::Error| match error.classify() {
+/// Reads the list of events that a header says its recorder writes. Returns `None` if it has none.
+///
+/// # Errors
+///
+/// Returns an error if `events` is not a list of known events. A misspelled name would otherwise
+/// turn rules off.
+pub fn read_declared_events(header: &str) -> Result<Option<Vec<Action>>, LineError> {
+    #[derive(Deserialize)]
+    struct Declaration {
+        events: Option<Vec<String>>,
+    }
+
+    let Declaration { events } = serde_json::from_str(header).map_err(explain)?;
+    let Some(names) = events else { return Ok(None) };
+    let mut actions = Vec::new();
+    for name in names {
+        actions.push(Action::from_name(&name).ok_or(LineError::UnknownAction(name))?);
+    }
+    Ok(Some(actions))
+}
+
+fn explain(error: serde_json::Error) -> LineError {
+    match error.classify() {
         serde_json::error::Category::Data => LineError::NotARecord(error.to_string()),
         _ => LineError::NotJson(error.to_string()),
-    };
+    }
+}
+
+/// Reads one line: the header if it is the `is_first` line of the file, otherwise a record.
+pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
     if is_first {
         #[derive(Deserialize)]
         struct Version {
@@ -138,7 +161,7 @@ pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
         serde_json::from_str(line).map_err(explain)?;
     let action =
         Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
-    if action.trace().name() != trace {
+    if action.trace().name() != trace && !trace.is_empty() {
         return Err(LineError::NotARecord(format!(
             "{} belongs to {}, not to {trace}",
             action.name(),

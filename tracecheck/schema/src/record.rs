@@ -6,13 +6,13 @@ use std::fmt;
 
 /// The first line of every trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Header {
     /// The schema version: [`crate::SCHEMA`].
     pub schema: u32,
     /// The run that was recorded.
     pub run: RunId,
-    /// The version of the kit.
+    /// The version of the kit, or the name of another recorder.
     pub kit: String,
     /// All servers, including those that start later.
     pub servers: Vec<Server>,
@@ -23,6 +23,20 @@ pub struct Header {
     pub scripted: Vec<Server>,
     /// When a write counts as durable.
     pub durability: Durability,
+}
+
+impl Header {
+    /// Whether the kit wrote the trace: `kit` is the number of this version or of an earlier one.
+    pub fn is_from_kit(&self) -> bool {
+        let parse = |version: &str| -> Option<Vec<u32>> {
+            version.split('.').map(|number| number.parse().ok()).collect()
+        };
+        let (Some(version), Some(own)) = (parse(&self.kit), parse(env!("CARGO_PKG_VERSION")))
+        else {
+            return false;
+        };
+        version.len() == own.len() && version[..2] != [0, 0] && version <= own
+    }
 }
 
 /// Identifies a run: the test and its seed, or the cluster and its start time.
@@ -84,7 +98,7 @@ impl fmt::Display for Record {
 
 /// A Raft server's view after a step. The core has a separate type, which may have more fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct State {
     /// Its current term.
     pub term: Term,

@@ -4,6 +4,7 @@ use super::checker::{Checked, Checker};
 use super::files::{Files, Location, split_location};
 use super::input;
 use super::output::{Output, print_error};
+use super::verdict_table::{self, describe_coverage};
 use super::{Color, Status};
 use crate::schema::{Header, Record, Stamp};
 use crate::{
@@ -143,7 +144,7 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
             return report;
         }
     };
-    let mut checker = Checker::new(&header, &paths[0], merge);
+    let mut checker = Checker::new(&header, files.declared_events().as_deref(), &paths[0], merge);
     let mut records = 0;
     let mut problem = None;
     while let Some(next) = files.next_record() {
@@ -223,7 +224,9 @@ fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
             .unwrap_or_default(),
         (None, None) => String::new(),
     };
-    out.line(&format!("{}: {}{reason}", report.path, report.status.label()))
+    let coverage = report.judgement.as_ref().map(|judged| describe_coverage(&judged.verdicts));
+    let suffix = if reason.is_empty() { coverage.unwrap_or_default() } else { reason };
+    out.line(&format!("{}: {}{suffix}", report.path, report.status.label()))
 }
 
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
@@ -231,7 +234,8 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         return out.line(&format!("{}: {}", report.path, report.status.label()));
     };
     let Header { run, servers, .. } = &judgement.header;
-    out.line(&format!("{}: {}", report.path, report.status.label().to_uppercase()))?;
+    let (label, coverage) = (report.status.label(), describe_coverage(&judgement.verdicts));
+    out.line(&format!("{}: {}{coverage}", report.path, label.to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
         run.name,
@@ -239,7 +243,6 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         servers.len(),
         judgement.records
     ))?;
-    print_verdicts(judgement, out)?;
     for violation in judgement.verdicts.failed() {
         let location = judgement.location(violation).map(|location| report.file_and_line(location));
         let location =
@@ -253,52 +256,8 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
             out.paragraph("  faults:   ", &faults)?;
         }
     }
-    Ok(())
-}
-
-fn print_verdicts(judgement: &Judgement, out: &mut Output) -> anyhow::Result<()> {
-    // Most of the kit's rules have nothing to say about a project, and would bury its own.
-    let is_project = !judgement.project_records.is_empty();
-    let mut reasons = BTreeSet::new();
-    let mut is_shown = |info: &RuleInfo, verdict: &Verdict| match verdict {
-        _ if !is_project || crate::rule(info.id).is_none() => true,
-        Verdict::Unknown(reason) => reasons.insert(reason.clone()),
-        verdict => *verdict != Verdict::Vacuous,
-    };
-    let rows: Vec<_> =
-        judgement.verdicts.iter().filter(|(info, verdict)| is_shown(info, verdict)).collect();
-    let width = rows.iter().map(|(info, _)| info.id.chars().count()).fold(3, usize::max);
-    for (info, verdict) in rows {
-        let is_custom = is_project && crate::rule(info.id).is_none();
-        let (number, text) = match verdict {
-            Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
-            Verdict::Vacuous if is_custom => ("0".to_owned(), info.explanation),
-            Verdict::Vacuous => ("0".to_owned(), info.sentence),
-            Verdict::Fail(violation) => ("-".to_owned(), violation.sentence.as_str()),
-            Verdict::Unknown(reason) => ("?".to_owned(), reason.as_str()),
-        };
-        let head = format!("  {:<width$} {:<9}{number:>8}  ", info.id, verdict.word());
-        if let Some((reason, command)) = text.split_once(": cargo ") {
-            // A command is not wrapped, so that it can be copied.
-            out.paragraph(&head, &format!("{reason}:"))?;
-            out.line(&format!("    cargo {command}"))?;
-        } else if is_custom || matches!(verdict, Verdict::Fail(_)) {
-            out.paragraph(&head, text)?;
-        } else {
-            let max_width = out.width.saturating_sub(head.chars().count());
-            out.line(&format!("{head}{}", shorten(text, max_width)))?;
-        }
-    }
-    Ok(())
-}
-
-/// Truncates `text` to `max_width` characters.
-fn shorten(text: &str, max_width: usize) -> String {
-    if text.chars().count() <= max_width {
-        return text.to_owned();
-    }
-    let prefix: String = text.chars().take(max_width.saturating_sub(1)).collect();
-    format!("{}…", prefix.trim_end())
+    out.line("")?;
+    verdict_table::print(&judgement.verdicts, !judgement.project_records.is_empty(), out)
 }
 
 fn as_json(report: &Report) -> serde_json::Value {
@@ -333,5 +292,8 @@ fn as_json(report: &Report) -> serde_json::Value {
     value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
     value["records"] = json!(judgement.records);
     value["rules"] = judgement.verdicts.iter().map(rule_json).collect();
+    let not_checked = judgement.verdicts.not_checked().iter();
+    value["notChecked"] =
+        not_checked.map(|it| json!({ "rule": it.rule.id, "missing": it.missing })).collect();
     value
 }

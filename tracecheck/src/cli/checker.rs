@@ -4,7 +4,7 @@ use crate::sequence::Sequencer;
 use crate::{LocatedViolation, Offline, Verdict, Verdicts, is_from_real_cluster};
 use std::path::Path;
 use tracecheck_rules::{Rule, recorded};
-use tracecheck_schema::{Event, Header, Node, Record, Server, Stamp, Trace};
+use tracecheck_schema::{Action, Event, Header, Node, Record, Server, Stamp, Trace};
 
 pub struct Checker {
     judge: Offline,
@@ -29,8 +29,17 @@ pub struct Checked {
 
 impl Checker {
     /// Creates a checker for the file `path`, or for merged files of which it is one.
-    pub fn new(header: &Header, path: &str, is_merged: bool) -> Checker {
-        let judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
+    /// `declared` is the header's list of events.
+    pub fn new(
+        header: &Header,
+        declared: Option<&[Action]>,
+        path: &str,
+        is_merged: bool,
+    ) -> Checker {
+        let mut judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
+        if declared.is_some() || !header.is_from_kit() {
+            judge = judge.for_other_recorder(declared);
+        }
         let (servers, files) = (header.servers.clone(), path.to_owned());
         Checker { judge, is_merged, servers, files, count: 0, open_end: None, project: None }
     }

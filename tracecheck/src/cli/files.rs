@@ -8,7 +8,7 @@
 use super::Status;
 use super::input;
 use crate::read::{Problem, ReadError, Reader};
-use crate::schema::{Header, Node, Record};
+use crate::schema::{Action, Header, Node, Record};
 use crate::sequence::Sequencer;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::BufRead;
@@ -100,6 +100,13 @@ impl Files {
             )
         };
         Ok((merged.ok_or_else(no_header_error)?.1, files))
+    }
+
+    /// Returns the events that the headers say their recorders write, if any has such a list.
+    pub fn declared_events(&self) -> Option<Vec<Action>> {
+        let lists = self.files.iter().filter_map(|file| file.reader.declared_events());
+        let lists: Vec<&[Action]> = lists.collect();
+        (!lists.is_empty()).then(|| lists.concat())
     }
 
     /// Opens a file and reads its header, which may be missing if the process was killed early.

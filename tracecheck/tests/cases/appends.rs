@@ -40,20 +40,16 @@ fn append_only() -> Cases {
 /// Three entries from term 1, which s2 holds while s1 is the leader of term 3.
 const OLD_ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
 
-/// s1 is the leader of term 3, and s2 has the old entries.
-fn stale_follower() -> Script {
+/// s1 is the leader of term 3, and sends `entries` after `prev` to s2, which has the old entries.
+fn sent_to_stale_follower(prev: (u64, u64), entries: &[Entry]) -> Script {
     let mut script = Script::of(3);
     script.start(1).start_with(2, 1, &OLD_ENTRIES).start(3);
-    script.set(1, |state| (state.term, state.role) = (3, Role::Leader)).clone()
+    script.election(1, 3, 3).log(1, 5, 3).append(1, 2, 3, prev, entries).clone()
 }
 
 /// s1 sends `entries` after `prev`. s2 writes nothing and acknowledges entries up to `matched`.
 fn acknowledged(prev: (u64, u64), entries: &[Entry], matched: u64) -> Script {
-    stale_follower()
-        .append(1, 2, 3, prev, entries)
-        .appended(1, 2, 3)
-        .agree(2, 1, 3, matched)
-        .clone()
+    sent_to_stale_follower(prev, entries).appended(1, 2, 3).agree(2, 1, 3, matched).clone()
 }
 
 /// New entries, the same message again, and a message without entries.
@@ -84,24 +80,24 @@ fn reordered() -> Script {
 fn covered_by_snapshot() -> Script {
     let mut script = Script::of(3);
     script.start(1).term(2, 3).log(2, 5, 3).start(2).restored(2, (3, None), (5, 3), &[]);
-    script.set(1, |state| (state.term, state.role) = (3, Role::Leader));
+    script.start(3).election(1, 3, 3).log(1, 5, 3);
     script.append(1, 2, 3, (3, 1), &[(4, 3, 34)]).appended(1, 2, 3).agree(2, 1, 3, 4).end()
 }
 
 #[rustfmt::skip]
 fn confirmation_cases() -> Cases {
-    let with_scripted_server = || Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).appended(1, 2, 1)
-        .agree(2, 1, 1, 7).end();
+    let with_scripted_server = || Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).log(2, 7, 1)
+        .appended(1, 2, 1).agree(2, 1, 1, 7).end();
     Cases::of("L2")
         .fail("more entries than in the request", acknowledged((2, 1), &[], 3).end(),
             "s2 acknowledged entries up to 3, but the request that it answered ended at entry 2.",
-            &["s1#2 the request, with entries up to 2", "s2#4 acknowledges entries up to 3"])
+            &["s1#10 the request, with entries up to 2", "s2#4 acknowledges entries up to 3"])
         .fail("more entries than in the log", acknowledged((3, 1), &[(4, 3, 34), (5, 3, 35)], 5).end(),
             "s2 acknowledged entries up to 5, but its own log ended at entry 3.",
-            &["s1#2 the request, with entries up to 5", "s2#4 acknowledges entries up to 5"])
+            &["s1#10 the request, with entries up to 5", "s2#4 acknowledges entries up to 5"])
         .fail("an entry of another leader", acknowledged((3, 2), &[], 3).end(),
             "s2 acknowledged entries up to 3, but its entry 3 has term 1, while s1's has term 2.",
-            &["s1#2 the request, with entries up to 3", "s2#4 acknowledges entries up to 3"])
+            &["s1#10 the request, with entries up to 3", "s2#4 acknowledges entries up to 3"])
         .pass("new entries, the same entries again, and no entries", acknowledged_again(), 3)
         .pass("reordered messages", reordered(), 2)
         .pass("an entry covered by the snapshot", covered_by_snapshot(), 1)
@@ -119,9 +115,7 @@ fn confirmation_cases() -> Cases {
 /// s1 sends `entries` after `prev`. s2 writes `written`, starting at index `from`.
 fn overwritten(prev: (u64, u64), entries: &[Entry], from: u64, written: &[Entry]) -> Script {
     let end = written.last().map_or((from - 1, 1), |(index, term, _)| (*index, *term));
-    let mut script = stale_follower();
-    script
-        .append(1, 2, 3, prev, entries)
+    sent_to_stale_follower(prev, entries)
         .log(2, end.0, end.1)
         .appended(1, 2, 3)
         .write_from(2, from, written)
@@ -144,10 +138,10 @@ fn conflict_cases() -> Cases {
     Cases::of("L11")
         .fail("an old message truncates the log", overwritten((1, 1), &[(2, 1, 12)], 2, &[(2, 1, 12)]),
             "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
-            &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
+            &["s1#10 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated beyond the entries of the message", overwritten((1, 1), &[(2, 1, 12)], 3, &[]),
             "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
-            &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
+            &["s1#10 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated without a message",
             with_old_entries().log(2, 1, 1).timeout(2).write_from(2, 2, &[]).proposal(2, 2).end(),
             "s2 removed entries 2 to 3 without a request from a leader.",

@@ -17,12 +17,12 @@ pub(super) fn cases() -> Vec<Cases> {
         .replicate_configuration(1, 3, (0, 0), &[FIRST, SECOND]).commit(1, 1, &[SECOND]).clone();
     let with_scripted_servers = |scripted: &[u8]| {
         let mut script = scripted.iter().copied().fold(Script::started(5), Script::scripted);
-        script.send(2, Kind::PreVoteReply, 1, 1).campaign_after(1, 2, 1).end()
+        script.timeout(1).send(2, Kind::PreVoteReply, 1, 1).campaign_after(1, 2, 1).end()
     };
     let cases = Cases::of("E11")
-        .fail("too few pre-votes", granted_by_s2(5, 1).campaign_after(1, 2, 1).end(),
+        .fail("too few pre-votes", Script::started(5).timeout(1).pre_vote(1, 2, 1).campaign_after(1, 2, 1).end(),
             "s1 became a candidate in term 1 with 2 of 5 pre-votes, but needed 3.",
-            &["s2#3 a pre-vote", "s1#4 becomes a candidate"])
+            &["s2#3 a pre-vote", "s1#5 becomes a candidate"])
         .fail("a pre-vote for an earlier term", granted_by_s2(3, 1).campaign_after(1, 2, 2).end(),
             "s1 became a candidate in term 2 with 1 of 3 pre-votes, but needed 2.",
             &["s1#4 becomes a candidate"])
@@ -41,7 +41,7 @@ pub(super) fn cases() -> Vec<Cases> {
             &["s4#7 not one of these voters", "s1#23 becomes a candidate"])
         .fail("too few servers simulated by the test", with_scripted_servers(&[2]),
             "s1 became a candidate in term 1 with 2 of 5 pre-votes, but needed 3.",
-            &["s1#3 becomes a candidate"])
+            &["s1#4 becomes a candidate"])
         .fail("a server that was never a voter", with_learner().campaign(4, 1).end(),
             "s4 became a candidate in term 1, but it is not a voter in the initial configuration.",
             &["s4#3 becomes a candidate"])
@@ -49,7 +49,7 @@ pub(super) fn cases() -> Vec<Cases> {
             "s1 became a candidate in term 2, but it is not a voter in the committed configuration \
              of entry 2.",
             &["s1#26 becomes a candidate"])
-        .pass("a quorum of pre-votes", granted_by_s2(3, 1).campaign_after(1, 2, 1).end(), 1)
+        .pass("a quorum of pre-votes", Script::started(3).timeout(1).pre_vote(1, 2, 1).campaign_after(1, 2, 1).end(), 1)
         .pass("pre-votes of two attempts for the same term",
             granted_by_s2(5, 1).recv(1, 2).timeout(1).pre_vote(1, 3, 1).campaign_after(1, 3, 1)
                 .end(), 1)

@@ -24,7 +24,7 @@ fn acknowledge_entries(on_disk: u64) -> Script {
 fn replace_entry(synced: bool) -> Script {
     let mut script = Script::of(3).with_real_disks();
     script.start(1).start_with(2, 3, &[(1, 1, 11), (2, 1, 12), (3, 1, 13)]).start(3);
-    script.set(1, |state| (state.term, state.role) = (3, Role::Leader)).sync(1);
+    script.election(1, 3, 3).log(1, 3, 3);
     script.append(1, 2, 3, (2, 1), &[(3, 3, 33)]).log(2, 3, 3).appended(1, 2, 3);
     script.write(2, &[(3, 3, 33)]).agree(2, 1, 3, 3);
     if synced {
@@ -135,7 +135,7 @@ pub(super) fn cases() -> Vec<Cases> {
             &["s2#3 the last known state of its disk", "s2#6 written after the reply",
               "s2#7 the message to s1 is sent"])
         .pass("a snapshot after its sync", install_snapshot(true), 2)
-        .pass("a replaced entry after its sync", replace_entry(true), 2)
+        .pass("a replaced entry after its sync", replace_entry(true), 4)
         .pass("a vote after its sync", after_vote().end(), 2)
         .pass("entries after their sync", acknowledge_entries(7), 1)
         .pass("a leader sends entries before they are synced",

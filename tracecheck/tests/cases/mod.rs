@@ -8,6 +8,7 @@ mod campaigns;
 mod changes;
 mod clients;
 mod commits;
+mod design;
 mod durability;
 mod execution;
 mod grants;
@@ -126,6 +127,7 @@ pub(crate) fn all() -> Vec<Case> {
         execution::cases(),
         linearizability::cases(),
         identity::cases(),
+        design::cases(),
     ];
     groups.into_iter().flatten().flat_map(|cases| cases.all).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::Cases;
 use crate::script::{Entry, INITIAL_STATE, Script, s};
-use tracecheck::schema::{Role, Server, State};
+use tracecheck::schema::{Server, State};
 
 /// A term and a vote.
 type Vote = (u64, Option<Server>);
@@ -59,11 +59,7 @@ fn with_snapshot(covered: (u64, u64), entries: &[Entry]) -> Script {
 /// An unsynced write replaced an entry and reached the disk anyway.
 fn replaced() -> Script {
     let mut script = Script::started(3).with_real_disks();
-    script
-        .write(2, &ALL_ENTRIES[..2])
-        .sync(2)
-        .set(1, |state| (state.term, state.role) = (2, Role::Leader))
-        .sync(1);
+    script.write(2, &ALL_ENTRIES[..2]).sync(2).election(1, 3, 2).log(1, 2, 2);
     script.append(1, 2, 2, (1, 1), &[(2, 2, 22)]).log(2, 2, 2).appended(1, 2, 2);
     script.write_vote(2).write(2, &[(2, 2, 22)]);
     script.restart_without_disk_record(

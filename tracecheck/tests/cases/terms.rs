@@ -43,9 +43,9 @@ fn term_cases() -> Cases {
             "s1 requested votes in term 1 without starting a new term for the election.",
             &["s1#2 in term 1", "s1#4 requests votes"])
         .pass("a term that never reached the disk",
-            with_real_disks().term(1, 1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
+            with_real_disks().term(1, 1).stands(1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
         .pass("a candidacy after pre-votes",
-            started().pre_vote(1, 2, 1).campaign_after(1, 2, 1).end(), 5)
+            started().timeout(1).pre_vote(1, 2, 1).campaign_after(1, 2, 1).end(), 5)
         .unknown("a gap", started().skip(s(2), 1).heartbeat(1, 2, 0).end(),
             "the trace is incomplete (1 record of s2 before s2#3)")
         .unknown("no end", started(), "3 obligations were met up to that point")

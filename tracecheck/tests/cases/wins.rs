@@ -60,8 +60,13 @@ fn quorum_cases() -> Cases {
             Script::started(3).campaign(1, 1).grant(1, 2, 1).send(2, Kind::PreVoteRequest, 1, 2)
                 .recv(1, 2).wins(1, 1).end(), 1)
         .pass("the only voter's vote is not on disk yet",
-            Script::started(1).with_real_disks().vote(1, 1, 1).timeout(1).proposal(1, 1)
+            Script::started(1).with_real_disks().vote(1, 1, 1).stands(1).timeout(1).proposal(1, 1)
                 .confirm(1, 1, 1).wins(1, 1).end(), 1)
+        .fail("elected without ProposalAccepted", Script::started(3).campaign(1, 1).elected(1, 1).end(),
+            "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
+            &["s1#4 vote 1 for itself", "s1#6 declares itself the winner"])
+        .pass("a quorum, without ProposalAccepted",
+            Script::started(3).campaign(1, 1).grant(1, 2, 1).recv(1, 2).elected(1, 1).end(), 1)
         .pass("three of five",
             Script::started(5).campaign(1, 1).grant(1, 2, 1).grant(1, 3, 1).recv(1, 2).recv(1, 3).wins(1, 1).end(), 1)
         .pass("one of one", Script::started(1).campaign(1, 1).wins(1, 1).end(), 1)
@@ -93,9 +98,9 @@ fn one_leader() -> Cases {
     let after_election = || Script::started(3).election(1, 2, 3).clone();
     Cases::of("E6")
         .fail("two leaders",
-            after_election().set(3, |state| (state.term, state.role) = (3, Role::Leader)).elected(3, 3).end(),
+            after_election().scripted(2).election(3, 2, 3).end(),
             "Term 3 has two leaders: s1 was elected first, then s3.",
-            &["s1#9 elected first", "s3#2 elected second"])
+            &["s1#9 elected first", "s3#9 elected second"])
         .fail("one leader twice", after_election().elected(1, 3).end(),
             "s1 was elected twice in term 3.",
             &["s1#9 elected first", "s1#10 elected second"])

@@ -147,6 +147,11 @@ impl Script {
         self.set(number, |state| (state.last_index, state.last_term) = (last_index, last_term))
     }
 
+    /// The server considers itself a candidate in its term.
+    pub(crate) fn stands(&mut self, number: u8) -> &mut Script {
+        self.set(number, |state| state.role = Role::Candidate)
+    }
+
     /// The server considers itself the leader of its term.
     pub(crate) fn leads(&mut self, number: u8) -> &mut Script {
         self.set(number, |state| (state.role, state.leader_id) = (Role::Leader, Some(s(number))))
@@ -378,8 +383,7 @@ impl Script {
 
     /// The last message from `from` arrives, and makes the server a candidate.
     pub(crate) fn campaign_after(&mut self, number: u8, from: u8, term: Term) -> &mut Script {
-        self.vote(number, term, number).set(number, |state| state.role = Role::Candidate);
-        self.recv(number, from).proposal(number, term)
+        self.vote(number, term, number).stands(number).recv(number, from).proposal(number, term)
     }
 
     /// Adds the answer to a request that arrived after the record `arrival`.

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// The ID of a client's operation. Retries use the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Op {
     /// The client, numbered from 1.
     pub client_id: u32,
@@ -33,7 +33,7 @@ pub fn client_ids(server: u8) -> [RangeInclusive<u32>; 2] {
 /// An operation on one key. A key that was never written, or that was deleted, reads as the empty
 /// value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub enum KvCall {
     /// Reads the key.
     Get {
@@ -72,7 +72,7 @@ pub enum KvCall {
 
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub enum KvOutcome {
     /// A put, an append or a delete was applied.
     Done {},

@@ -36,7 +36,6 @@ impl fmt::Debug for GroupId {
 
 /// An assignment of shards to groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct ShardConfig {
     /// The configuration's number. Each change increments it.
     pub number: u64,
@@ -48,7 +47,6 @@ pub struct ShardConfig {
 
 /// What the configuration server stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Layout {
     /// The last configuration whose shards have all arrived.
     pub current: ShardConfig,

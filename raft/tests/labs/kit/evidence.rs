@@ -2,18 +2,19 @@
 //! trace, the decision's rule is violated.
 //!
 //! The test works out from the paper what each decision needed, and does not use the judge's
-//! quorums. It removes the evidence of just enough servers, chosen at random.
+//! quorums. It removes the evidence of just enough servers, chosen at random. `tampering` and
+//! `recorders` alter the same runs in other ways.
 
 use crate::harness::simulate;
 use crate::setup::Setup;
 use adversary::Dice;
 use anyhow::ensure;
-use labrpc::schema::{Action, Event, Header, Kind, Record, Stamp};
+use labrpc::schema::{Action, Event, Header, Kind, Node, Record, Stamp};
 use raft::core::{Durability, Membership, Server};
 use scenario::{Ending, Run};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::order::Order;
-use tracecheck::{End, Judge, Verdict};
+use tracecheck::{End, Judge, Offline, Verdict, Verdicts};
 
 const SEEDS: u64 = 25;
 /// The number of pairs of a rule and a kind of evidence in [`Decision::evidence`].
@@ -68,6 +69,64 @@ fn correct_run(seed: u64) -> Run {
         }
         Ok(())
     })
+}
+
+/// Runs commands while the leader is cut off and a follower crashes, so that entries are replaced
+/// and snapshots are sent.
+fn correct_run_with_faults(seed: u64) -> Run {
+    let setup =
+        Setup { durability: Durability::Real, snapshot_every: 3, ..Setup::new("kit_evidence", 5) };
+    simulate(seed, setup, async move |cluster| {
+        let all = cluster.all();
+        cluster.agree(b"first", &all).await?;
+        let (leader, _) = cluster.await_leader(&all, 5_000).await?;
+        let crashed = cluster.others(&[leader])[0];
+        cluster.isolate(leader);
+        cluster.crash(crashed);
+        cluster.agree_many("during", 4, &cluster.others(&[leader, crashed])).await?;
+        cluster.sleep_ms(1_000).await;
+
+        cluster.start_server(crashed);
+        cluster.rejoin(leader);
+        cluster.agree(b"last", &all).await?;
+        let (leader, _) = cluster.await_leader(&all, 5_000).await?;
+        _ = cluster.request_transfer(leader, cluster.others(&[leader])[0]).await;
+        cluster.agree(b"transferred", &all).await
+    })
+}
+
+/// Returns runs of both kinds, with their seeds.
+pub(super) fn correct_runs() -> anyhow::Result<Vec<(u64, Run)>> {
+    let mut runs = Vec::new();
+    for seed in 0..4 {
+        let run = if seed % 2 == 0 { correct_run(seed) } else { correct_run_with_faults(seed) };
+        ensure!(matches!(run.ending, Ending::Completed), "seed {seed}: {:?}", run.ending);
+        runs.push((seed, run));
+    }
+    Ok(runs)
+}
+
+/// Judges a complete run after numbering its records again, so that it has no gaps.
+pub(super) fn judge_offline(mut judge: Offline, mut records: Vec<Record>) -> Verdicts {
+    records.retain(|record| record.event.action() != Action::RunEnd);
+    let mut counts = BTreeMap::new();
+    let mut stamps = BTreeMap::new();
+    for Record { at, .. } in &mut records {
+        let count = counts.entry((at.node, at.inc)).or_insert(0);
+        *count += 1;
+        stamps.entry(*at).or_insert(Stamp { seq: *count, ..*at });
+        at.seq = *count;
+    }
+
+    let count = records.len() as u64;
+    for record in records {
+        judge.push(0, Record { cause: record.cause.map(|cause| stamps[&cause]), ..record });
+    }
+    let seq = counts.get(&(Node::Run, 1)).map_or(1, |count| count + 1);
+    let at = Stamp { node: Node::Run, inc: 1, seq };
+    let event = Event::RunEnd { records: count, completed: true };
+    judge.push(0, Record { at, t_ns: 0, event, state: None, cause: None, clock: None });
+    judge.finish(false).0
 }
 
 /// Returns which of `rule` and the rules about the trace itself fail without the removed records.

@@ -5,13 +5,16 @@ mod batching;
 mod burst;
 mod evidence;
 mod golden;
+mod harmless;
 mod idle;
 mod leaving;
 mod no_leader;
 mod processes;
+mod recorders;
 mod released;
 mod scripts;
 mod step;
+mod tampering;
 
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -58,6 +61,8 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("large_writes_are_delivered", burst::large_writes_are_delivered),
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),
         ("removed_evidence_is_missed", evidence::removed_evidence_is_missed),
+        ("tampering_is_noticed_or_harmless", tampering::tampering_is_noticed_or_harmless),
+        ("omitted_events_cause_no_violation", recorders::omitted_events_cause_no_violation),
         ("a_released_data_directory_opens", released::data_directory_opens),
     ];
     let with_prefix = |prefix: &'static str, tests: &'static [(&str, Test)]| {

@@ -5,6 +5,7 @@
 mod answers;
 mod changes;
 mod clients;
+pub(crate) mod design;
 mod durability;
 mod elections;
 mod execution;
@@ -25,7 +26,7 @@ mod system;
 
 use crate::rule::RuleInfo;
 
-static CATALOGUE: [RuleInfo; 50] = [
+static CATALOGUE: [RuleInfo; 59] = [
     integrity::T1,
     integrity::T2,
     integrity::T3,
@@ -76,6 +77,15 @@ static CATALOGUE: [RuleInfo; 50] = [
     shards::layouts::G4,
     shards::replicas::G5,
     shards::serving::G6,
+    design::candidacies::R1,
+    design::candidacies::R2,
+    design::candidacies::R3,
+    design::replication::R4,
+    design::coordinators::R5,
+    design::replication::R6,
+    design::agreement::R7,
+    design::agreement::R8,
+    design::contradictions::R9,
 ];
 
 /// Returns every rule, in the order they are judged and displayed.

@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, Term};
 
 pub(crate) const S1: RuleInfo = RuleInfo {
     id: "S1",
@@ -134,6 +134,9 @@ candidate, even though this second timeout is what resolves a split vote.",
         Action::PreVoteRequest,
         Action::Proposal,
         Action::VoteConfirm,
+        Action::VoteReject,
+        Action::AppendConfirm,
+        Action::AppendReject,
         Action::Recv,
         Action::Crash,
     ]),
@@ -150,6 +153,11 @@ impl Candidacies {
     fn judge_timeout(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
         if !cx.members.is_voter(server, server) {
             return;
+        }
+        // If its pre-votes are not recorded, only the server's role shows that it asked for them.
+        let is_pre_candidate = record.state.is_some_and(|state| state.role == Role::PreCandidate);
+        if is_pre_candidate && !cx.coverage.has(Action::PreVoteRequest) {
+            return tally.met();
         }
 
         let pending = self.pending.get_mut(server);
@@ -204,6 +212,10 @@ impl Rule for Candidacies {
             }
             Event::Recv { .. } => timeout_term
                 .is_none_or(|fired_term| own_term.is_none_or(|own_term| own_term > fired_term)),
+            // Without Recv events, only the answers show that a leader or a higher term was heard.
+            Event::VoteReject { .. } | Event::AppendConfirm { .. } | Event::AppendReject { .. } => {
+                !cx.coverage.has(Action::Recv)
+            }
             _ => false,
         };
 

@@ -1,7 +1,7 @@
 //! The system as a whole: when clients may start (C1), and which server may report failures (C2).
 
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::role_name;
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
@@ -20,7 +20,8 @@ from messages, not from a clock.
 Whether clients find a working system is then not a matter of timing, and everything after this point tests the
 service.
 Common bugs: recording SystemReady after a fixed time; counting servers that have started instead of servers
-that have joined; reporting that a server has joined before it has.",
+that have joined; reporting that a server has joined before it has.
+SystemReady may be missing, unless the header lists it among its events.",
     example: include_str!("examples/C1.jsonl"),
     wants: Wants::Only(&[
         Action::ServerStart,
@@ -29,6 +30,8 @@ that have joined; reporting that a server has joined before it has.",
         Action::Told,
         Action::SystemReady,
         Action::Invoke,
+        Action::PutRecvd,
+        Action::GetRecvd,
     ]),
     make: || Box::new(Readiness::default()),
 };
@@ -42,13 +45,13 @@ struct Readiness {
     /// The record in which each server first reported to the controller that it had joined.
     join_reports: PerServer<Option<Stamp>>,
     ready: Option<Stamp>,
-    /// The first Invoke before SystemReady.
-    early_invoke: Option<Stamp>,
+    /// Each node's first client operation before SystemReady, in the order of the trace.
+    early_operations: Vec<Stamp>,
 }
 
 impl Readiness {
     /// Reports a server if the controller could not have known that it had joined.
-    fn check_all_joined(&self, cx: &Context) -> Option<Failure> {
+    fn check_all_joined(&self, cx: &Context, ready: Stamp) -> Option<Failure> {
         let expected =
             "The controller should have waited until every server had reported that it had joined.";
         let is_required = |server: &Server| {
@@ -58,7 +61,12 @@ impl Readiness {
 
         for server in cx.all_servers.iter().copied().filter(is_required) {
             let joined = self.joined.get(server).copied().flatten();
-            let Some(report) = self.join_reports.get(server).copied().flatten() else {
+            let report = if cx.coverage.has(Action::Told) {
+                self.join_reports.get(server).copied().flatten()
+            } else {
+                joined.filter(|joined| cx.order.happens_before(*joined, ready)).and(Some(ready))
+            };
+            let Some(report) = report else {
                 let message = format!(
                     "The controller recorded SystemReady, but {server} had not reported that it \
                      had joined."
@@ -83,7 +91,7 @@ impl Readiness {
 
     /// Checks the SystemReady record at `at`.
     fn check_ready(&self, cx: &Context, at: Stamp) -> Option<Failure> {
-        if at.node != Node::Run {
+        if at.node != Node::Run && cx.coverage.has(Action::Told) {
             let message = format!("{} recorded SystemReady.", at.node);
             return Some(Failure::new(
                 message,
@@ -100,9 +108,10 @@ impl Readiness {
         }
 
         // If several processes wrote the trace, their records are ordered only by messages.
-        if let Some(early_invoke) = self
-            .early_invoke
-            .filter(|early_invoke| !cx.lost_tails || cx.order.happens_before(*early_invoke, at))
+        let follows_lines = cx.coverage.is_kit && !cx.lost_tails;
+        let mut operations = self.early_operations.iter().copied();
+        if let Some(early_invoke) =
+            operations.find(|operation| follows_lines || cx.order.happens_before(*operation, at))
         {
             let message =
                 format!("An operation was invoked on {} before SystemReady.", early_invoke.node);
@@ -112,7 +121,7 @@ impl Readiness {
             );
         }
 
-        if let Some(failure) = self.check_all_joined(cx) {
+        if let Some(failure) = self.check_all_joined(cx, at) {
             return Some(failure);
         }
 
@@ -150,8 +159,11 @@ impl Rule for Readiness {
             (Event::Told { from, joined: true, .. }, _) if at.node == Node::Run => {
                 self.join_reports.get_mut(*from).get_or_insert(at);
             }
-            (Event::Invoke { .. }, _) if self.ready.is_none() => {
-                self.early_invoke.get_or_insert(at);
+            (Event::Invoke { .. } | Event::PutRecvd { .. } | Event::GetRecvd { .. }, _) => {
+                let is_first = || self.early_operations.iter().all(|other| other.node != at.node);
+                if self.ready.is_none() && is_first() {
+                    self.early_operations.push(at);
+                }
             }
             (Event::SystemReady {}, _) => {
                 let failure = self.check_ready(cx, at);
@@ -162,6 +174,24 @@ impl Rule for Readiness {
             }
             _ => {}
         }
+    }
+
+    fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
+        if !cx.coverage.promises_readiness || self.ready.is_some() {
+            return;
+        }
+        let witness = match (self.early_operations.first(), cx.run_end) {
+            (Some(operation), _) if end != End::Truncated => (*operation, "a client operation"),
+            (None, Some(run_end)) if end == End::Complete => (run_end.at, "the run completes"),
+            _ => return,
+        };
+
+        let failure = Failure::new(
+            "The header lists SystemReady, but the run went on without recording it.",
+            "SystemReady should have been recorded before the first client operation.",
+        );
+        let failure = failure.shown_by(witness.0, witness.1);
+        tally.fail_unless_missing(cx.missing(), "SystemReady", failure);
     }
 }
 

@@ -1,30 +1,129 @@
-//! `tracecheck rules` and `tracecheck explain`.
+//! `tracecheck rules`, `events`, `explain` and `schema`.
 
 use crate::Status;
 use crate::output::{Output, print_error};
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::read::Reader;
-use tracecheck::schema::{Node, Record, Stamp};
-use tracecheck::{ColumnOptions, UnknownRule, Verdict, Violation, columns, judge_text, rules};
+use tracecheck::reference::{self, Entry};
+use tracecheck::schema::{Action, Node, Record, Stamp, Trace};
+use tracecheck::{ColumnOptions, RuleInfo, UnknownRule, Verdict, Violation};
+use tracecheck::{columns, escape_control, judge_text, rules};
+
+/// Returns the end of the program's help text.
+pub(crate) fn describe_families() -> String {
+    let lines =
+        Trace::ALL.iter().map(|family| format!("  {}  {}\n", family.name(), family.contents()));
+    format!("Families of events:\n{}", lines.collect::<String>())
+}
+
+/// Returns the families of the events that a rule reads.
+fn families_of(info: &RuleInfo) -> String {
+    if info.events().is_empty() {
+        return "all families".to_owned();
+    }
+    let mut names = Vec::new();
+    for family in Trace::ALL {
+        if Action::ALL.iter().any(|action| action.trace() == *family && info.reads(*action)) {
+            names.push(family.name());
+        }
+    }
+    names.join(", ")
+}
 
 pub(crate) fn list(out: &mut Output) -> anyhow::Result<Status> {
     for info in rules() {
-        out.paragraph(&format!("{:<4} lab {:<3} ", info.id, info.lab), info.sentence)?;
+        let text = format!("{} [{}]", info.sentence, families_of(info));
+        out.paragraph(&format!("{:<4} lab {:<3} ", info.id, info.lab), &text)?;
     }
     Ok(Status::Pass)
 }
 
-pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
-    let Some(info) = tracecheck::rule(&id.to_ascii_uppercase()) else {
-        print_error(&UnknownRule { id: id.to_owned() }.to_string());
-        if id.len() > 3 {
+pub(crate) fn list_events(out: &mut Output) -> anyhow::Result<Status> {
+    for family in Trace::ALL {
+        out.line(&format!("{}: {}", family.name(), family.contents()))?;
+        let mut names = Vec::new();
+        for action in Action::ALL.iter().filter(|action| action.trace() == *family) {
+            let mark = if Action::DESIGN.contains(action) { "*" } else { "" };
+            names.push(format!("{}{mark}", action.name()));
+        }
+        out.paragraph("  ", &names.join(" "))?;
+    }
+    out.line("\n* is an event of the course design. For details, run `tracecheck explain EVENT`.")?;
+    Ok(Status::Pass)
+}
+
+pub(crate) fn print_schema(out: &mut Output) -> anyhow::Result<Status> {
+    out.line(&serde_json::to_string_pretty(&reference::json_schema())?)?;
+    Ok(Status::Pass)
+}
+
+pub(crate) fn run(name: &str, out: &mut Output) -> anyhow::Result<Status> {
+    if let Some(info) = tracecheck::rule(&name.to_ascii_uppercase()) {
+        return explain_rule(info, out);
+    }
+    let letters = name.replace(['_', '-'], "").to_ascii_lowercase();
+    let distance = |action: &&Action| {
+        strsim::damerau_levenshtein(&letters, &action.name().to_ascii_lowercase())
+    };
+    let nearest = Action::ALL.iter().min_by_key(distance).expect("there are events");
+
+    let name = escape_control(name);
+    match distance(&nearest) {
+        0 => return explain_event(*nearest, out),
+        _ if name.len() <= 3 => print_error(&UnknownRule { id: name }.to_string()),
+        1..=3 => print_error(&format!("unknown event `{name}`; did you mean {}?", nearest.name())),
+        _ => {
+            print_error(&format!(
+                "unknown rule or event `{name}`; run `tracecheck rules` or `tracecheck events` to \
+                 list them"
+            ));
             print_error("a project's own rules are described in its source code");
         }
-        return Ok(Status::Unreadable);
-    };
+    }
+    Ok(Status::Unreadable)
+}
+
+fn explain_event(action: Action, out: &mut Output) -> anyhow::Result<Status> {
+    let entry = Entry::of(action);
+    let origin = if Action::DESIGN.contains(&action) { ", course design" } else { "" };
+    out.line(&format!("{} ({}{origin})\n", action.name(), action.trace().name()))?;
+    out.paragraph("", &entry.description)?;
+
+    out.line(if entry.fields.is_empty() { "\nIts body has no fields." } else { "\nFields:" })?;
+    let width = entry.fields.iter().map(|field| field.name.len()).max().unwrap_or(0);
+    for field in &entry.fields {
+        let text = format!("{} ({})", field.meaning, field.describe_type());
+        out.paragraph(&format!("  {:<width$}  ", field.name), &text)?;
+    }
+    let types =
+        entry.fields.iter().map(|field| (field.base_type.name, field.base_type.description));
+    let types: BTreeMap<&str, &str> = types.collect();
+    if !types.is_empty() {
+        out.line("\nTypes:")?;
+    }
+    for (name, description) in types {
+        out.paragraph(&format!("  {name}: "), description)?;
+    }
+
+    let readers = rules().iter().filter(|info| !info.events().is_empty() && info.reads(action));
+    let ids: Vec<&str> = readers.map(|info| info.id).collect();
+    if !ids.is_empty() {
+        out.line("")?;
+        out.paragraph("Read by: ", &ids.join(" "))?;
+    }
+    let pattern = format!("\"action\":\"{}\"", action.name());
+    let mut lines = rules().iter().flat_map(|info| info.example.lines());
+    if let Some(example) = lines.find(|line| line.contains(&pattern)) {
+        out.line(&format!("\nExample:\n{example}"))?;
+    }
+    Ok(Status::Pass)
+}
+
+fn explain_rule(info: &RuleInfo, out: &mut Output) -> anyhow::Result<Status> {
     out.line(&format!("{} (from lab {})\n", info.id, info.lab))?;
     out.paragraph("", info.sentence)?;
     out.paragraph("Source: ", info.source)?;
+    out.paragraph("Reads: ", &families_of(info))?;
     out.line("")?;
     out.paragraph("", info.explanation)?;
     out.line("\nA run that violates it:\n")?;

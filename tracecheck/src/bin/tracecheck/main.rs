@@ -1,5 +1,5 @@
 //! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `shard`, `stats`,
-//! `export`, `rules` and `explain`.
+//! `export`, `rules`, `events`, `explain` and `schema`.
 //!
 //! Exit codes: 0 if every rule held; 1 if a rule was violated; 2 if an input could not be read or
 //! the usage is invalid; 3 if the verdict is unknown. With several files, the worst result
@@ -20,7 +20,7 @@ use tracecheck::cli::{Color, Status, check, files, input};
 
 /// Check traces against Raft's rules, and against the rules of the project that wrote them.
 #[derive(Parser)]
-#[command(name = "tracecheck", version)]
+#[command(name = "tracecheck", version, after_help = explain::describe_families())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -39,7 +39,10 @@ enum Command {
     /// elections, the last 1,024 AppendEntries on each link, and a vector clock for each message
     /// that carries new information (8 bytes per node). A run of a million records with 20,000
     /// entries takes about 35 MB. With --merge, records are also buffered until their causes have
-    /// been read. The trace of a project is kept in memory.
+    /// been read. The trace of a project or of another recorder is kept in memory.
+    ///
+    /// If the trace is not from raftlab's own recorder, rules that need events it does not record
+    /// are reported as not checked.
     Check(check::Args),
     /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2
     /// unreadable input, 3 truncated trace.
@@ -66,13 +69,17 @@ enum Command {
     /// Export a trace for ShiViz or as OpenTelemetry spans. Exit codes: 0 success, 2 unreadable
     /// input, 3 truncated trace.
     Export(view::ExportArgs),
-    /// List the rules.
+    /// List the rules, and the families of events that each one reads.
     Rules,
-    /// Explain a rule and show a run that violates it.
+    /// List the events by family.
+    Events,
+    /// Explain a rule and show a run that violates it, or describe an event and its fields.
     Explain {
-        /// Rule to explain, for example `E3`.
+        /// Rule or event to explain, for example `E3` or `VoteConfirm`.
         id: String,
     },
+    /// Print a JSON Schema for the lines of a trace.
+    Schema,
 }
 
 fn main() -> ExitCode {
@@ -94,6 +101,8 @@ fn main() -> ExitCode {
         Command::Stats(args) => stats::run(args, &mut out),
         Command::Export(args) => view::export(args, &mut out),
         Command::Rules => explain::list(&mut out),
+        Command::Events => explain::list_events(&mut out),
+        Command::Schema => explain::print_schema(&mut out),
         Command::Explain { id } => explain::run(id, &mut out),
     };
     out.finish(result)

@@ -59,7 +59,14 @@ impl<'a> Trace<'a> {
 
     /// Creates the judge for these files.
     pub(crate) fn judge(&self, header: &Header) -> Checker {
-        Checker::new(header, self.path, !self.other_paths.is_empty())
+        // Reading the records reports any error.
+        let declared = match self.merged() {
+            Some(merged) => merged.ok().and_then(|(_, files)| files.declared_events()),
+            None => {
+                self.open().ok().and_then(|(_, reader)| Some(reader.declared_events()?.to_vec()))
+            }
+        };
+        Checker::new(header, declared.as_deref(), self.path, !self.other_paths.is_empty())
     }
 
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {

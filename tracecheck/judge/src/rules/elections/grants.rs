@@ -176,6 +176,17 @@ impl RefusedVote<'_> {
         ))
     }
 
+    /// Whether any of the reasons is valid for the refusal at `at`.
+    fn has_any_reason(&self, at: Stamp) -> bool {
+        let request = self.cx.answered_request(self.voter, self.term, self.candidate);
+        let log = request.and_then(|request| Some((request.state?, request.at)));
+        self.check_higher_term().is_none()
+            || self.check_other_vote().is_none()
+            || log.and_then(|log| self.check_log_behind(log)).is_none()
+            || self.check_live_leader().is_none()
+            || self.check_not_voter("to vote", at).is_none()
+    }
+
     fn check_higher_term(&self) -> Option<Failure> {
         let own_term = self.voter_state.term;
         (own_term <= self.term).then(|| {
@@ -306,6 +317,8 @@ impl Rule for ValidRefusals {
 
         let refusal = RefusedVote { cx, voter, candidate, term, voter_state: state };
         let invalid_reason = match reason {
+            // Another recorder need not say why.
+            None if !cx.coverage.is_kit && refusal.has_any_reason(record.at) => None,
             None => Some(refusal.missing_reason_failure()),
             Some(RejectReason::HigherTerm) => refusal.check_higher_term(),
             Some(RejectReason::OtherVote) => refusal.check_other_vote(),

@@ -286,7 +286,8 @@ impl Rule for AdoptsHigherTerms {
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
             let is_excused = ignored
                 .is_some_and(|message| message.from == candidate_server_id && message.term == term);
-            if is_excused && reason == Some(RejectReason::LiveLeader) {
+            let is_unstated = reason.is_none() && !cx.coverage.is_kit;
+            if is_excused && (reason == Some(RejectReason::LiveLeader) || is_unstated) {
                 *ignored = None;
                 tally.met();
             }

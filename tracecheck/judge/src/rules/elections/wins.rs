@@ -22,16 +22,25 @@ have reached the candidate count, not those still in transit.
 Common bugs: counting replies instead of servers, so that a retry counts twice; counting late votes from an
 earlier term; treating half of the servers as a majority (2 of 4); counting refusals as votes.",
     example: include_str!("../examples/E4.jsonl"),
-    wants: Wants::Only(&[Action::ProposalAccepted]),
-    make: || Box::new(WinsWithQuorum),
+    wants: Wants::Only(&[Action::ProposalAccepted, Action::CoordElected]),
+    make: || Box::new(WinsWithQuorum::default()),
 };
 
-struct WinsWithQuorum;
+#[derive(Default)]
+struct WinsWithQuorum {
+    /// The term of each server's last ProposalAccepted.
+    accepted: PerServer<Option<Term>>,
+}
 
 impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        let Event::ProposalAccepted { term, .. } = record.event else { return };
+        let accepted = self.accepted.get_mut(server);
+        let term = match record.event {
+            Event::ProposalAccepted { term, .. } => *accepted.insert(term),
+            Event::CoordElected { term, .. } if *accepted != Some(term) => term,
+            _ => return,
+        };
 
         // A configuration that the winner appends in the same step did not apply to the election.
         let configuration = &cx.members.used_in_step(server)[0].configuration;

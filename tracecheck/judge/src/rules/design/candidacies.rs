@@ -1,0 +1,270 @@
+//! A candidacy begins with a timeout (R1), includes the candidate's own vote (R2), and has one
+//! outcome (R3).
+
+use crate::context::{Context, PerServer};
+use crate::quorum::ServerSet;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
+
+pub(crate) const R1: RuleInfo = RuleInfo {
+    id: "R1",
+    lab: "2A",
+    sentence: "Each Proposal comes after a CoordFail of that server, unless the leader transfers \
+               its leadership to it or it is the only voter.",
+    source: "course design, etrace; Raft §5.2",
+    explanation: "\
+A server starts an election because its election timer fired, which it records as CoordFail. Each timeout leads
+to at most one candidacy. An election that starts for any other reason may depose a working leader.
+Common bugs: starting the next election as soon as a vote is refused, instead of waiting for the timer; starting
+an election from the handler of another timer.",
+    example: include_str!("../examples/R1.jsonl"),
+    wants: Wants::Only(&[Action::CoordFail, Action::Recv, Action::Proposal]),
+    make: || Box::new(TimesOutFirst::default()),
+};
+
+#[derive(Default)]
+struct TimesOutFirst {
+    /// The timeout or TimeoutNow that has not led to a candidacy yet.
+    unused_reasons: PerServer<Option<Stamp>>,
+    last_proposals: PerServer<Option<Stamp>>,
+}
+
+impl TimesOutFirst {
+    fn judge_proposal(&mut self, cx: &Context, term: Term, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let at = record.at;
+        let reason = self.unused_reasons.get_mut(server).take().filter(|it| it.inc == at.inc);
+        let previous = self.last_proposals.get_mut(server).replace(at);
+
+        let alone = ServerSet::from_slice(&[server]);
+        let mut periods = cx.members.used_in_step(server).iter();
+        let is_only_voter = periods.any(|period| period.configuration.shortfall(&alone).is_none());
+        // Without Recv events, only its cause shows that a TimeoutNow led to the candidacy.
+        let is_successor = !cx.coverage.has(Action::Recv) && record.cause.is_some();
+        if reason.is_some() || is_only_voter || is_successor {
+            return tally.met();
+        }
+
+        let previous = previous.filter(|previous| previous.inc == at.inc);
+        let since = if previous.is_some() { "its previous candidacy" } else { "it started" };
+        let failure = Failure::new(
+            format!(
+                "{server} became a candidate in term {term}, but had not had an election timeout \
+                 since {since}."
+            ),
+            format!("{server} should have waited for its election timer, recorded as CoordFail."),
+        )
+        .shown_by_all(previous.map(|previous| (previous, "the previous candidacy")))
+        .shown_by(at, "becomes a candidate");
+        tally.fail_unless_missing(cx.describe_missing_from(server), "a CoordFail", failure);
+    }
+}
+
+impl Rule for TimesOutFirst {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        match record.event {
+            Event::Proposal { term, .. } => self.judge_proposal(cx, term, record, tally),
+            Event::CoordFail { .. } | Event::Recv { kind: Kind::TimeoutNowRequest, .. } => {
+                let Some(server) = record.server() else { return };
+                *self.unused_reasons.get_mut(server) = Some(record.at);
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(crate) const R2: RuleInfo = RuleInfo {
+    id: "R2",
+    lab: "2A",
+    sentence: "A Proposal is followed by exactly one VoteConfirm of that server for itself, unless \
+               it is not a voter, it crashes, or the run ends.",
+    source: "course design, etrace; Raft Figure 2, Rules for Servers (candidates vote for \
+             themselves)",
+    explanation: "\
+A candidate votes for itself when it enters its new term. The vote counts towards its quorum, and keeps it from
+voting for another candidate in the same term. A second VoteConfirm would suggest that the vote counts twice.
+A common bug is to count the candidate's own vote without setting votedFor.",
+    example: include_str!("../examples/R2.jsonl"),
+    wants: Wants::Only(&[
+        Action::Proposal,
+        Action::VoteConfirm,
+        Action::CoordFail,
+        Action::ProposalAccepted,
+        Action::ProposalRejected,
+        Action::CoordElected,
+    ]),
+    make: || Box::new(VotesForItself::default()),
+};
+
+#[derive(Default)]
+struct VotesForItself {
+    /// The last candidacy of each server.
+    candidacies: PerServer<Option<OwnVote>>,
+}
+
+struct OwnVote {
+    term: Term,
+    proposal: Stamp,
+    is_required: bool,
+    cast: Option<Stamp>,
+}
+
+/// Checks a server's vote for itself in `term`, which it records at `at`.
+fn check_own_vote(
+    server: Server,
+    term: Term,
+    at: Stamp,
+    candidacy: Option<&mut OwnVote>,
+) -> Option<Failure> {
+    let Some(vote) = candidacy.filter(|vote| vote.term == term) else {
+        return Some(Failure::new(
+            format!("{server} voted for itself in term {term} without a Proposal for that term."),
+            format!("{server} should have recorded Proposal first."),
+        ));
+    };
+
+    let first = vote.cast.replace(at)?;
+    let failure = Failure::new(
+        format!("{server} recorded its vote for itself twice in term {term}."),
+        format!("{server} should have voted for itself once, when it became a candidate."),
+    );
+    Some(failure.shown_by(first, "the first vote"))
+}
+
+/// Checks that a candidate has voted by the time it records the next step of its election.
+fn check_has_voted(server: Server, vote: &OwnVote, record: &Record) -> Option<Failure> {
+    let term = vote.term;
+    // A recorder may close the previous candidacy after it has opened the next one.
+    let is_about_older_term =
+        matches!(record.event, Event::ProposalRejected { term: closed, .. } if closed < term);
+    if vote.cast.is_some() || !vote.is_required || is_about_older_term {
+        return None;
+    }
+
+    let failure = Failure::new(
+        format!("{server} became a candidate in term {term}, but did not vote for itself."),
+        format!("{server} should have voted for itself when it entered term {term}."),
+    );
+    Some(failure.shown_by(vote.proposal, "becomes a candidate"))
+}
+
+impl Rule for VotesForItself {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let at = record.at;
+        let candidacy = self.candidacies.get_mut(server);
+        candidacy.take_if(|vote| vote.proposal.inc != at.inc);
+
+        let failure = match record.event {
+            Event::VoteConfirm { candidate_server_id, .. } if candidate_server_id != server => {
+                return;
+            }
+            Event::VoteConfirm { term, .. } => {
+                let Some(failure) = check_own_vote(server, term, at, candidacy.as_mut()) else {
+                    return tally.met();
+                };
+                Some(failure.shown_by(at, "votes for itself"))
+            }
+            _ => candidacy
+                .as_ref()
+                .and_then(|vote| check_has_voted(server, vote, record))
+                .map(|failure| failure.shown_by(at, "continues without its own vote")),
+        };
+        if let Some(failure) = failure {
+            let missing = cx.describe_missing_from(server);
+            tally.fail_unless_missing(missing, "a Proposal or a VoteConfirm", failure);
+        }
+
+        if let Event::Proposal { term, .. } = record.event {
+            let is_required = cx.members.is_voter(server, server);
+            *candidacy = Some(OwnVote { term, proposal: at, is_required, cast: None });
+        }
+    }
+}
+
+pub(crate) const R3: RuleInfo = RuleInfo {
+    id: "R3",
+    lab: "2A",
+    sentence: "A Proposal has at most one outcome: ProposalAccepted and CoordElected if it wins, or \
+               ProposalRejected if it does not. There is no outcome without a Proposal.",
+    source: "course design, etrace",
+    explanation: "\
+A candidacy ends when the server wins, or when it gives up because of a timeout, a leader or a higher term. A
+leader that steps down later has still won, and records CoordStepDown instead of ProposalRejected.
+A candidate that has begun to ask for pre-votes again may still win with late votes for its current term.
+A common bug is to keep counting votes after becoming a follower.",
+    example: include_str!("../examples/R3.jsonl"),
+    wants: Wants::Only(&[
+        Action::Proposal,
+        Action::PreVoteRequest,
+        Action::ProposalAccepted,
+        Action::ProposalRejected,
+        Action::CoordElected,
+    ]),
+    make: || Box::new(OneOutcome::default()),
+};
+
+#[derive(Default)]
+struct OneOutcome {
+    /// The last event of each candidacy.
+    candidacies: SortedMap<(Server, Term), (Action, Stamp)>,
+}
+
+/// Whether a candidacy whose last event is `last` may continue with `next`.
+fn may_follow(last: Action, next: Action) -> bool {
+    match last {
+        Action::Proposal => true,
+        Action::PreVoteRequest => next != Action::ProposalRejected,
+        Action::ProposalAccepted => next == Action::CoordElected,
+        _ => false,
+    }
+}
+
+impl Rule for OneOutcome {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let action = record.event.action();
+        let term = match record.event {
+            Event::Proposal { term, .. } => {
+                self.candidacies.insert((server, term), (action, record.at));
+                return;
+            }
+            // Pre-votes are requested for the term after the current one.
+            Event::PreVoteRequest { term, .. } => {
+                let current = self.candidacies.get_mut(&(server, term.saturating_sub(1)));
+                if let Some((last @ Action::ProposalRejected, _)) = current {
+                    *last = action;
+                }
+                return;
+            }
+            Event::ProposalAccepted { term, .. }
+            | Event::ProposalRejected { term, .. }
+            | Event::CoordElected { term, .. } => term,
+            _ => return,
+        };
+
+        let name = action.name();
+        let failure = match self.candidacies.insert((server, term), (action, record.at)) {
+            Some((last, _)) if may_follow(last, action) => return tally.met(),
+            Some((last, at)) => {
+                let has_won = matches!(last, Action::ProposalAccepted | Action::CoordElected);
+                let outcome = if has_won { "won" } else { "given up" };
+                Failure::new(
+                    format!(
+                        "{server} recorded {name} for term {term}, but had already {outcome} that \
+                         election."
+                    ),
+                    format!("{server} should have recorded only one outcome of its candidacy."),
+                )
+                .shown_by(at, format!("has {outcome}"))
+            }
+            None => Failure::new(
+                format!("{server} recorded {name} for term {term} without a Proposal for it."),
+                format!("{server} should have become a candidate in term {term} first."),
+            ),
+        };
+        let failure = failure.shown_by(record.at, "the outcome");
+        tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
+    }
+}

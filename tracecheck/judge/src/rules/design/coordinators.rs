@@ -1,0 +1,105 @@
+//! Only an elected coordinator acts as one (R5).
+
+use crate::context::{Context, PerServer};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
+
+pub(crate) const R5: RuleInfo = RuleInfo {
+    id: "R5",
+    lab: "2A",
+    sentence: "AppendEntry, CoordCommit, ServerFail and CoordStepDown are recorded only by the \
+               coordinator: after its CoordElected for that term, and up to the step in which it \
+               steps down.",
+    source: "course design, ltrace and ctrace; Raft §5.2, §5.3",
+    explanation: "\
+The rules about elections judge a server when it records CoordElected. A server that acts as the leader without
+that event would escape them. Leadership ends with a restart, a higher term, or a change of role.
+A follower records a commit that it has learned of as ServerCommit.
+A common bug is a heartbeat task that keeps running after the server has stepped down.",
+    example: include_str!("../examples/R5.jsonl"),
+    wants: Wants::Only(&[
+        Action::CoordElected,
+        Action::Proposal,
+        Action::VoteConfirm,
+        Action::AppendConfirm,
+        Action::AppendEntry,
+        Action::CoordCommit,
+        Action::ServerFail,
+        Action::CoordStepDown,
+    ]),
+    make: || Box::new(ActsAsElected::default()),
+};
+
+#[derive(Default)]
+struct ActsAsElected {
+    /// The last election that each server won.
+    leaderships: PerServer<Option<Leadership>>,
+}
+
+#[derive(Clone, Copy)]
+struct Leadership {
+    term: Term,
+    elected: Stamp,
+    /// The first record in which the server took part in a later term.
+    ended: Option<Stamp>,
+}
+
+/// Whether the server's state, if it is recorded, shows it as the leader of this term after or
+/// before the current step.
+fn leads_in_step(cx: &Context, server: Server, term: Term, record: &Record) -> bool {
+    let leads = |state: State| state.role == Role::Leader && state.term == term;
+    record.state.is_none_or(leads) || cx.step(server).before.is_some_and(|(state, _)| leads(state))
+}
+
+impl Rule for ActsAsElected {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let at = record.at;
+        let last = self.leaderships.get_mut(server);
+
+        let term = match record.event {
+            Event::CoordElected { term, .. } => {
+                *last = Some(Leadership { term, elected: at, ended: None });
+                return;
+            }
+            Event::Proposal { term, .. }
+            | Event::VoteConfirm { term, .. }
+            | Event::AppendConfirm { term, .. } => {
+                if let Some(leadership) = last.as_mut().filter(|it| it.term < term) {
+                    leadership.ended.get_or_insert(at);
+                }
+                return;
+            }
+            Event::AppendEntry { term, .. }
+            | Event::CoordCommit { term, .. }
+            | Event::CoordStepDown { term, .. } => Some(term),
+            _ => None,
+        };
+
+        let leadership = last.filter(|it| term.is_none_or(|term| term == it.term));
+        let (problem, witness) = match leadership {
+            None => ("had not been elected", None),
+            Some(Leadership { elected, .. }) if elected.inc != at.inc => {
+                ("had restarted since its election", Some((elected, "elected")))
+            }
+            // A recorder may note the end of a leadership after the event that ended it.
+            Some(_) if record.event.action() == Action::CoordStepDown => return tally.met(),
+            Some(Leadership { ended: Some(ended), .. }) => {
+                ("had already moved on to a later term", Some((ended, "in a later term")))
+            }
+            Some(Leadership { term, elected, .. }) if !leads_in_step(cx, server, term, record) => {
+                ("was no longer the coordinator", Some((elected, "elected")))
+            }
+            Some(_) => return tally.met(),
+        };
+
+        let name = record.event.action().name();
+        let scope = term.map(|term| format!(" for term {term}")).unwrap_or_default();
+        let failure = Failure::new(
+            format!("{server} recorded {name}{scope}, but {problem}."),
+            format!("Only the current coordinator should record {name}."),
+        );
+        let failure = failure.shown_by_all(witness).shown_by(at, "acts as the coordinator");
+        tally.fail_unless_missing(cx.describe_missing_from(server), "a CoordElected", failure);
+    }
+}

@@ -1,0 +1,316 @@
+//! Each answer belongs to an AppendEntry (R4), and a commit needs the answers of a quorum (R6).
+
+use crate::context::{Context, PerServer};
+use crate::quorum::ServerSet;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::wording::join_and;
+use raftlab_types::sorted::SortedMap;
+use std::collections::VecDeque;
+use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
+
+/// The records at which one server first mentioned higher and higher log indexes.
+#[derive(Default)]
+struct Progress(VecDeque<Mark>);
+
+#[derive(Clone, Copy)]
+struct Mark {
+    index: Index,
+    at: Stamp,
+    /// The position of that record among the server's records.
+    position: u64,
+}
+
+impl Progress {
+    fn advance(&mut self, cx: &Context, index: Index, at: Stamp) {
+        if self.0.back().is_none_or(|last| last.index < index) {
+            self.0.push_back(Mark { index, at, position: cx.now.position });
+        }
+    }
+
+    /// Returns the highest mark among the server's first `seen` records, and forgets the lower
+    /// ones. `seen` must never decrease.
+    fn highest_known(&mut self, seen: u64) -> Option<Mark> {
+        while self.0.get(1).is_some_and(|next| next.position <= seen) {
+            self.0.pop_front();
+        }
+        self.0.front().copied().filter(|mark| mark.position <= seen)
+    }
+}
+
+/// Returns the last index that an AppendEntry covers.
+fn last_index(prev_index: Index, entries: &[EntryId]) -> Index {
+    prev_index.saturating_add(entries.len() as Index)
+}
+
+pub(crate) const R4: RuleInfo = RuleInfo {
+    id: "R4",
+    lab: "2A",
+    sentence: "AppendConfirm and AppendReject answer an AppendEntry of that term that has arrived, \
+               and confirm no entry beyond it. Each delivery has only one answer.",
+    source: "course design, ltrace; Raft Figure 2, AppendEntries RPC",
+    explanation: "\
+Both events carry the term of the request, even if the server's own term is higher. An AppendConfirm's matchIndex
+is the request's prevIndex plus the number of its entries. A message that is delivered twice is answered twice.
+Common bugs: recording the server's own term in AppendReject; confirming the end of the follower's log instead of
+the end of the request; falling through to the success path after a rejection.",
+    example: include_str!("../examples/R4.jsonl"),
+    wants: Wants::Only(&[
+        Action::AppendEntry,
+        Action::Recv,
+        Action::AppendConfirm,
+        Action::AppendReject,
+    ]),
+    make: || Box::new(AnswersRequests::default()),
+};
+
+#[derive(Default)]
+struct AnswersRequests {
+    followers: PerServer<Follower>,
+}
+
+#[derive(Default)]
+struct Follower {
+    /// What each leader has sent to this server, keyed by term and leader.
+    requests: SortedMap<(Term, Server), Progress>,
+    /// The number of recorded deliveries that have no answer yet.
+    unanswered: u64,
+    last_answer: Option<Answer>,
+}
+
+#[derive(Clone, Copy)]
+struct Answer {
+    action: Action,
+    at: Stamp,
+    cause: Option<Stamp>,
+}
+
+impl Follower {
+    /// Checks that the leader has sent a request for this answer, which confirms `confirmed`.
+    fn check_request(
+        &mut self,
+        cx: &Context,
+        (term, leader): (Term, Server),
+        confirmed: Index,
+        Answer { action, at, .. }: Answer,
+    ) -> Option<Failure> {
+        let server = at.node;
+        let seen = cx.order.seen(at, leader.into());
+        let requests = self.requests.get_mut(&(term, leader));
+        let Some(request) = requests.and_then(|requests| requests.highest_known(seen)) else {
+            return Some(Failure::new(
+                format!(
+                    "{server} recorded {} for term {term}, but no AppendEntry of that term had \
+                     arrived from {leader}.",
+                    action.name()
+                ),
+                format!(
+                    "{server} should answer only requests that it has received, with the term of \
+                     the request."
+                ),
+            ));
+        };
+        if confirmed <= request.index {
+            return None;
+        }
+
+        let last = request.index;
+        let failure = Failure::new(
+            format!(
+                "{server} confirmed entries up to {confirmed}, but no request from {leader} in \
+                 term {term} had gone beyond entry {last}."
+            ),
+            format!("{server} should have confirmed only the entries that the request covers."),
+        );
+        Some(failure.shown_by(request.at, format!("entries up to {last}")))
+    }
+
+    /// Checks that this answer has a delivery of its own.
+    fn check_delivery(&mut self, cx: &Context, answer: Answer) -> Option<Failure> {
+        let previous = self.last_answer.replace(answer);
+        if self.unanswered > 0 {
+            self.unanswered -= 1;
+            return None;
+        }
+
+        let Answer { action, at, cause } = answer;
+        let previous = previous?;
+        let is_next = previous.at.inc == at.inc && previous.at.seq + 1 == at.seq;
+        let is_same_delivery = match cause {
+            // The network may repeat a message, but the answer cannot change without a reason.
+            Some(_) => is_next && cause == previous.cause && action != previous.action,
+            None => is_next || cx.coverage.has(Action::Recv),
+        };
+        if !is_same_delivery {
+            return None;
+        }
+
+        let failure = Failure::new(
+            format!(
+                "{} answered one AppendEntries RPC twice: with {} and then with {}.",
+                at.node,
+                previous.action.name(),
+                action.name()
+            ),
+            format!("{} should have answered each delivery once.", at.node),
+        );
+        Some(failure.shown_by(previous.at, "the first answer"))
+    }
+}
+
+impl Rule for AnswersRequests {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = record.server() else { return };
+        let (leader, term, confirmed) = match record.event {
+            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
+                let requests = self.followers.get_mut(to).requests.get_or_default((term, server));
+                return requests.advance(cx, last_index(prev_index, entries), record.at);
+            }
+            Event::Recv { kind: Kind::AppendRequest, .. } => {
+                self.followers.get_mut(server).unanswered += 1;
+                return;
+            }
+            Event::AppendConfirm { to, term, match_index } => (to, term, match_index),
+            Event::AppendReject { to, term } => (to, term, 0),
+            _ => return,
+        };
+        if !cx.is_judged(server) {
+            return;
+        }
+
+        let follower = self.followers.get_mut(server);
+        let answer = Answer { action: record.event.action(), at: record.at, cause: record.cause };
+        let mut failure = follower.check_delivery(cx, answer);
+        // A scripted server might not record what it sends.
+        if failure.is_none() && cx.is_judged(leader) {
+            failure = follower.check_request(cx, (term, leader), confirmed, answer);
+        }
+
+        let Some(failure) = failure else { return tally.met() };
+        let missing = cx.describe_missing_from(leader).or(cx.describe_missing_from(server));
+        tally.fail_unless_missing(
+            missing,
+            "the request",
+            failure.shown_by(record.at, "the answer"),
+        );
+    }
+}
+
+pub(crate) const R6: RuleInfo = RuleInfo {
+    id: "R6",
+    lab: "2B",
+    sentence: "CoordCommit comes after AppendConfirm from a quorum, for that entry or a later one \
+               of the coordinator's term. The coordinator counts itself.",
+    source: "course design, ltrace; Raft §5.3, §5.4.2",
+    explanation: "\
+L3 checks that a quorum has the entry. This rule checks that the coordinator was told so: an entry that a
+follower stored, but then rejected or never answered, does not count. A confirmation covers all earlier entries,
+and an installed snapshot confirms the entries that it covers.
+Common bugs: advancing matchIndex when a request is sent, or after a rejection; counting replies from an earlier
+term; committing an entry of an earlier term by counting its replicas (Figure 8).",
+    example: include_str!("../examples/R6.jsonl"),
+    wants: Wants::Only(&[
+        Action::AppendEntry,
+        Action::AppendConfirm,
+        Action::SnapshotInstalled,
+        Action::CoordCommit,
+    ]),
+    make: || Box::new(CommitsConfirmed::default()),
+};
+
+#[derive(Default)]
+struct CommitsConfirmed {
+    terms: SortedMap<Term, Replication>,
+}
+
+/// The progress of one term's leader.
+#[derive(Default)]
+struct Replication {
+    /// The lowest index at which it has sent an entry of its own term.
+    first_own_index: Option<Index>,
+    confirmations: PerServer<Progress>,
+}
+
+impl Replication {
+    /// Returns each server's highest confirmation that happened before the record `at`.
+    fn known_at(&mut self, cx: &Context, at: Stamp) -> impl Iterator<Item = (Server, Mark)> {
+        let confirmations = self.confirmations.iter_mut().zip((0..=u8::MAX).map(Server));
+        confirmations.filter(|(progress, _)| !progress.0.is_empty()).filter_map(
+            move |(progress, server)| {
+                Some((server, progress.highest_known(cx.order.seen(at, server.into()))?))
+            },
+        )
+    }
+
+    fn check_commit(&mut self, cx: &Context, server: Server, record: &Record) -> Option<Failure> {
+        let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
+        // An entry of an earlier term is committed together with one of the current term.
+        let is_old = entry_term != term;
+        let needed =
+            if is_old { self.first_own_index.map(|own| own.max(index)) } else { Some(index) };
+        let covers = |mark: &Mark| needed.is_some_and(|needed| mark.index >= needed);
+
+        let mut confirmed = ServerSet::from_slice(&[server]);
+        for (follower, _) in self.known_at(cx, record.at).filter(|(_, mark)| covers(mark)) {
+            confirmed.insert(follower);
+        }
+        // A scripted server records no confirmations, and L3 counts its replies.
+        for scripted in cx.all_servers.iter().filter(|other| !cx.is_judged(**other)) {
+            confirmed.insert(*scripted);
+        }
+        let shortfall = cx.members.commit_shortfall(server, index, &confirmed)?;
+
+        let names = confirmed.servers().filter(|other| shortfall.counts(*other));
+        let names: Vec<String> = names.map(|other| other.to_string()).collect();
+        let list =
+            if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
+        let count = shortfall.format_count("server", "servers");
+        let required = shortfall.required;
+        let (entry, subject) = if is_old {
+            let entry = format!("entry {index} from the earlier term {entry_term}");
+            (entry, format!("a later entry from its current term {term}"))
+        } else {
+            (format!("entry {index} in term {term}"), "it".to_owned())
+        };
+
+        let failure = Failure::new(
+            format!(
+                "{server} committed {entry} when {count} had confirmed {subject}{list}; a quorum \
+                 is {required}."
+            ),
+            format!(
+                "{server} should have waited until {required} servers had confirmed {subject}."
+            ),
+        );
+        let witnesses = self.known_at(cx, record.at);
+        Some(failure.shown_by_all(
+            witnesses.map(|(_, mark)| (mark.at, format!("confirms entries up to {}", mark.index))),
+        ))
+    }
+}
+
+impl Rule for CommitsConfirmed {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = record.server() else { return };
+        let (term, confirmed) = match record.event {
+            Event::AppendEntry { term, ref entries, .. } => {
+                if let Some(EntryId(index, ..)) = entries.iter().find(|entry| entry.1 == term) {
+                    let first = &mut self.terms.get_or_default(term).first_own_index;
+                    *first = Some(first.unwrap_or(Index::MAX).min(*index));
+                }
+                return;
+            }
+            Event::CoordCommit { term, .. } if cx.is_judged(server) => {
+                let failure = self.terms.get_or_default(term).check_commit(cx, server, record);
+                let Some(failure) = failure else { return tally.met() };
+                let failure = failure.shown_by(record.at, "committed");
+                return tally.fail_unless_missing(cx.missing(), "an AppendConfirm", failure);
+            }
+            Event::AppendConfirm { term, match_index, .. } => (term, match_index),
+            // A leader counts replicas only for entries of its own term.
+            Event::SnapshotInstalled { term, index, .. } => (term, index),
+            _ => return,
+        };
+        let confirmations = &mut self.terms.get_or_default(term).confirmations;
+        confirmations.get_mut(server).advance(cx, confirmed, record.at);
+    }
+}

@@ -1,0 +1,87 @@
+//! K3 for a trace that does not record the service's messages: only the order of a request's
+//! events is judged.
+
+use crate::context::Context;
+use crate::rule::{Failure, Rule, Tally};
+use rustc_hash::FxHashMap;
+use tracecheck_schema::{Event, Op, Record, Server, Stamp};
+
+/// Returns the rule.
+pub(crate) fn order_only() -> Box<dyn Rule> {
+    Box::new(RequestOrder::default())
+}
+
+/// The maps are never iterated.
+#[derive(Default)]
+struct RequestOrder {
+    /// The incarnation in which a server last received an operation.
+    arrivals: FxHashMap<(Server, Op), u32>,
+    /// The first time that one server forwarded an operation to another.
+    forwards: FxHashMap<(Server, Server, Op), Stamp>,
+}
+
+impl RequestOrder {
+    fn check_received(&self, server: Server, op: Op, record: &Record) -> Option<Failure> {
+        if self.arrivals.get(&(server, op)) == Some(&record.at.inc) {
+            return None;
+        }
+        Some(Failure::new(
+            format!(
+                "{server} recorded {} for {op}, but had not recorded the arrival of a request for \
+                 it.",
+                record.event.action().name()
+            ),
+            format!("{server} should have recorded the arrival of {op} first."),
+        ))
+    }
+
+    fn check_forwarded(
+        &self,
+        cx: &Context,
+        (from, to, op): (Server, Server, Op),
+        record: &Record,
+    ) -> Option<Failure> {
+        let forward = self.forwards.get(&(from, to, op)).copied();
+        if forward.is_some_and(|forward| cx.order.happens_before(forward, record.at)) {
+            return None;
+        }
+
+        let failure = Failure::new(
+            format!(
+                "{to} recorded {} for {op}, but no forwarded request for it had arrived from \
+                 {from}.",
+                record.event.action().name()
+            ),
+            format!("{from} should have recorded that it forwarded {op} before sending it."),
+        );
+        Some(failure.shown_by_all(forward.map(|at| (at, "a request that had not arrived yet"))))
+    }
+}
+
+impl Rule for RequestOrder {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let failure = match record.event {
+            Event::PutRecvd { op } | Event::GetRecvd { op } => {
+                self.arrivals.insert((server, op), record.at.inc);
+                return;
+            }
+            Event::PutFwdRecvd { op, from } | Event::GetFwdRecvd { op, from } => {
+                self.arrivals.insert((server, op), record.at.inc);
+                self.check_forwarded(cx, (from, server, op), record)
+            }
+            Event::PutFwd { op, to } | Event::GetFwd { op, to } => {
+                self.forwards.entry((server, to, op)).or_insert(record.at);
+                self.check_received(server, op, record)
+            }
+            Event::PutResult { op, .. } | Event::GetResult { op, .. } => {
+                self.check_received(server, op, record)
+            }
+            _ => return,
+        };
+
+        let Some(failure) = failure else { return tally.met() };
+        let failure = failure.shown_by(record.at, "out of order");
+        tally.fail_unless_missing(cx.missing(), "an earlier step of the request", failure);
+    }
+}

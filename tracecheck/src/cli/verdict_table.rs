@@ -1,0 +1,98 @@
+//! The table of `tracecheck check`: the verdict on each rule that had something to check, followed
+//! by the rules that had nothing, and those that could not be checked.
+
+use super::output::Output;
+use crate::{NotChecked, RuleInfo, Verdict, Verdicts};
+use indexmap::IndexMap;
+use std::collections::BTreeSet;
+
+/// Returns how many rules were checked, in parentheses. Returns nothing if all of them were.
+pub(super) fn describe_coverage(verdicts: &Verdicts) -> String {
+    let skipped = verdicts.not_checked().len();
+    if skipped == 0 {
+        return String::new();
+    }
+    let passed = verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Pass(_)));
+    format!(" ({} rules held, {skipped} not checked)", passed.count())
+}
+
+pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> anyhow::Result<()> {
+    let mut rows = Vec::new();
+    let mut vacuous = Vec::new();
+    let mut reasons = BTreeSet::new();
+    for (info, verdict) in verdicts.iter() {
+        match verdict {
+            // A project's rule that was never triggered probably names the wrong event.
+            _ if is_custom(info, is_project) => rows.push((info, verdict)),
+            Verdict::Vacuous => vacuous.push(info.id),
+            // The kit's rules would bury those of a project.
+            Verdict::Unknown(reason) if is_project && !reasons.insert(reason) => {}
+            _ => rows.push((info, verdict)),
+        }
+    }
+
+    let id_width = rows.iter().map(|(info, _)| info.id.chars().count()).fold(3, usize::max);
+    for (info, verdict) in rows {
+        print_row(info, verdict, is_custom(info, is_project), id_width, out)?;
+    }
+    if !vacuous.is_empty() && !is_project {
+        out.line(&format!("  nothing to check: {}", vacuous.join(" ")))?;
+    }
+    print_not_checked(verdicts.not_checked(), out)
+}
+
+fn is_custom(info: &RuleInfo, is_project: bool) -> bool {
+    is_project && crate::rule(info.id).is_none()
+}
+
+fn print_row(
+    info: &RuleInfo,
+    verdict: &Verdict,
+    is_custom: bool,
+    id_width: usize,
+    out: &mut Output,
+) -> anyhow::Result<()> {
+    let (number, text) = match verdict {
+        Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
+        Verdict::Vacuous => ("0".to_owned(), info.explanation),
+        Verdict::Fail(violation) => ("-".to_owned(), violation.sentence.as_str()),
+        Verdict::Unknown(reason) => ("?".to_owned(), reason.as_str()),
+    };
+    let head = format!("  {:<id_width$} {:<9}{number:>8}  ", info.id, verdict.word());
+
+    if let Some((reason, command)) = text.split_once(": cargo ") {
+        // A command is not wrapped, so that it can be copied.
+        out.paragraph(&head, &format!("{reason}:"))?;
+        out.line(&format!("    cargo {command}"))
+    } else if is_custom || matches!(verdict, Verdict::Fail(_)) {
+        out.paragraph(&head, text)
+    } else {
+        let max_width = out.width.saturating_sub(head.chars().count());
+        out.line(&format!("{head}{}", shorten(text, max_width)))
+    }
+}
+
+/// Prints one paragraph for all rules that lack the same events.
+fn print_not_checked(not_checked: &[NotChecked], out: &mut Output) -> anyhow::Result<()> {
+    let mut groups: IndexMap<&[&str], Vec<&str>> = IndexMap::new();
+    for NotChecked { rule, missing, .. } in not_checked {
+        groups.entry(missing).or_default().push(rule.id);
+    }
+
+    if !groups.is_empty() {
+        out.line("\n  not checked, because the trace does not record:")?;
+    }
+    for (missing, ids) in groups {
+        out.paragraph(&format!("    {}: ", ids.join(" ")), &missing.join(", "))?;
+    }
+    Ok(())
+}
+
+/// Truncates `text` to `max_width` characters.
+fn shorten(text: &str, max_width: usize) -> String {
+    if text.chars().count() <= max_width {
+        return text.to_owned();
+    }
+    let prefix: String = text.chars().take(max_width.saturating_sub(1)).collect();
+    format!("{}…", prefix.trim_end())
+}
