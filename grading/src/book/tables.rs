@@ -1,6 +1,6 @@
 //! Tables of tests, points and rules for the books.
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Workspace;
@@ -10,8 +10,9 @@ use std::fmt::Write;
 /// A copy of what the test programs list, for commands that must work without building them.
 pub const SCENARIOS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
 
-/// Returns the table that a page asks for: `tests of lab2a`, or `rules E` for the rules whose ids
-/// start with E.
+/// Returns the table that a page asks for: `tests of lab2a`, `rules E` for the rules whose ids
+/// start with E, or `format etrace` for a part of the trace format. `file PATH` returns a Python
+/// file as a code block.
 ///
 /// # Errors
 /// Returns an error if the table is unknown or would be empty.
@@ -39,6 +40,14 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
             rules
                 .map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence))
                 .collect()
+        }
+        Some(("format", part)) => {
+            let table = tracecheck::reference::table(part);
+            return table.with_context(|| format!("the trace format has no part `{part}`"));
+        }
+        Some(("file", path)) => {
+            let bytes = files.get(path).with_context(|| format!("{path} does not exist"))?;
+            return Ok(format!("```python\n{}```\n", String::from_utf8_lossy(bytes)));
         }
         _ => Vec::new(),
     };
