@@ -285,7 +285,12 @@ impl Call {
     fn serve(self: Rc<Self>, request: Packet<Vec<u8>>) {
         let network = &self.wire.network;
         let Some((server, handler)) = network.nodes.handler(self.wire.to, self.wire.service) else {
-            return self.lose(Some(&request), false, "the receiver is down");
+            let reason = if network.nodes.incarnation(self.wire.to).is_alive() {
+                &format!("the node does not serve {}", self.wire.service)
+            } else {
+                "the receiver is down"
+            };
+            return self.lose(Some(&request), false, reason);
         };
         let mut guard = ReplyGuard(Some(self.clone()));
         let incarnation = server.clone();

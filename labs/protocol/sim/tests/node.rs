@@ -1,10 +1,12 @@
 //! Deadlines of calls, and the types of stored records.
 
 use crate::{Case, ms};
+use labrpc::schema::Event;
 use protocol::{CALL_TIMEOUT, Node, Server, context};
-use protocol_sim::{Cluster, Test};
+use protocol_sim::{Cluster, Rule, Test};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::any::type_name;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tarpc::context::Context;
@@ -98,8 +100,42 @@ async fn misread(cluster: Cluster) {
     });
 }
 
+async fn missing_service(cluster: Cluster) {
+    cluster.kill(Server(2));
+    cluster.client(async |node| {
+        for server in [Server(1), Server(2)] {
+            let client = RelayClient::from(node.connect(server));
+            assert!(client.relay(context(), Duration::ZERO, 0).await.is_err());
+        }
+    });
+}
+
+#[tarpc::service]
+trait Ping {
+    async fn ping();
+}
+
+impl Ping for Station {
+    async fn ping(self, _: Context) {}
+}
+
+/// Returns a case in which s1 runs without the service that the client calls, and s2 is down.
+fn missing_service_case(name: &'static str, start: fn(Node)) -> Case {
+    let rule = Rule::named("reasons", "The trace says why a call is lost.").check(|trace| {
+        let reasons = trace.records.iter().filter_map(|record| match &record.event {
+            Event::RpcLost { why, .. } => Some(why.as_str()),
+            _ => None,
+        });
+        let reasons: Vec<&str> = reasons.collect();
+        let unserved = format!("the node does not serve {}", type_name::<RelayRequest>());
+        assert_eq!(reasons, [&unserved, "the receiver is down"]);
+        Ok(reasons.len())
+    });
+    Case { start, rules: vec![rule], ..Case::new(Test::new(name, "", missing_service)) }
+}
+
 pub(crate) fn cases() -> Vec<Case> {
-    let start = |node: Node| node.serve(Station(node.clone()).serve());
+    let start = |node: Node| node.serve(Relay::serve(Station(node.clone())));
     vec![
         Case { start, ..Case::new(Test::new("node_01_deadlines", "", deadlines)) },
         Case::new(Test::new("node_02_records", "", records)),
@@ -107,5 +143,9 @@ pub(crate) fn cases() -> Vec<Case> {
             report: &["cannot load record 1: it is not of type `u64`", "tests/node.rs"],
             ..Case::new(Test::new("node_03_misread", "", misread))
         },
+        missing_service_case("node_04_no_service", |_| {}),
+        missing_service_case("node_05_other_service", |node| {
+            node.serve(Ping::serve(Station(node.clone())));
+        }),
     ]
 }
