@@ -7,8 +7,7 @@ use crate::columns::format_seconds;
 use crate::order::Order;
 use std::collections::BTreeSet;
 use tracecheck_judge::wording::{join_and, pluralize};
-use tracecheck_rules::recorded::{GONE, SETTLED};
-use tracecheck_schema::{Event, Node, Record, Server};
+use tracecheck_schema::{Event, KitEvent, Node, Record, Server};
 
 /// The number of faults that a report describes, in addition to servers that are gone.
 const MAX_FAULTS: usize = 5;
@@ -49,10 +48,7 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
 
     let mut faults = collect(records);
     // Only a missing event can be explained by later faults, and only a complete run proves one.
-    if !records
-        .iter()
-        .any(|record| matches!(&record.event, Event::Logged { name, .. } if name == SETTLED))
-    {
+    if !records.iter().any(|record| KitEvent::decode(&record.event) == Some(KitEvent::Settled)) {
         faults.retain(|fault| fault.start_ns <= last);
     }
     let total = faults.len();
@@ -86,9 +82,8 @@ fn collect(records: &[Record]) -> Vec<Fault> {
             (&Event::Resume { server_id: id }, _) => (Kind::Pause, (id, id), false),
             (&Event::Cut { from, to }, _) => (Kind::Partition, (from, to), true),
             (&Event::Heal { from, to }, _) => (Kind::Partition, (from, to), false),
-            (Event::Logged { name, fields, .. }, _) if name == GONE => {
-                let id = fields.get("server").and_then(|id| id.as_str()?.parse().ok());
-                let Some(id) = id else { continue };
+            (Event::Logged { .. }, _) => {
+                let Some(KitEvent::Gone { server: id }) = KitEvent::decode(event) else { continue };
                 (Kind::Gone, (id, id), false)
             }
             _ => continue,

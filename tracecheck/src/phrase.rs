@@ -1,10 +1,9 @@
 //! A short phrase for each event, for tables and columns.
 
 use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
-use tracecheck_rules::recorded;
 use tracecheck_schema::{
-    EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
-    format_fields,
+    EntryId, Event, Holding, Index, KitEvent, Record, RejectReason, Says, Server, Shard,
+    ShardStatus, format_fields,
 };
 
 /// The default width of a phrase, in characters. Phrases wrap in narrower columns.
@@ -122,7 +121,7 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
 
 /// Whether a record only declares a project's rules, and so is not part of the run's story.
 pub fn is_rule_declaration(record: &Record) -> bool {
-    matches!(&record.event, Event::Logged { name, .. } if name == recorded::RULES)
+    matches!(KitEvent::decode(&record.event), Some(KitEvent::Rules { .. }))
 }
 
 /// Describes the events of a user's protocol.
@@ -134,14 +133,13 @@ fn protocol_phrase(event: &Event) -> Option<String> {
     };
     Some(match event {
         Event::NodeStart {} => "starts".to_owned(),
-        Event::Logged { name, .. } if name == recorded::RULES => "states the rules".to_owned(),
-        Event::Logged { name, .. } if name == recorded::SETTLED => "the test ends".to_owned(),
-        Event::Logged { name, fields, .. } if name == recorded::GONE => {
-            format!("✗ {} is gone for good", fields.get("server")?.as_str()?)
-        }
-        Event::Logged { name, fields, .. } => {
-            format!("{name} {}", format_fields(fields)).trim().to_owned()
-        }
+        Event::Logged { name, fields, .. } => match KitEvent::decode(event) {
+            Some(KitEvent::Rules { .. }) => "states the rules".to_owned(),
+            Some(KitEvent::Settled) => "the test ends".to_owned(),
+            Some(KitEvent::Gone { server }) => format!("✗ {server} is gone for good"),
+            Some(KitEvent::Tracer { node, identity }) => format!("{node} is {identity}"),
+            _ => format!("{name} {}", format_fields(fields)).trim().to_owned(),
+        },
         Event::SpanStart { name, fields, .. } => {
             format!("begins {name} {}", format_fields(fields)).trim().to_owned()
         }

@@ -5,6 +5,7 @@ mod cli;
 mod columns;
 mod command;
 mod judging;
+mod kit_events;
 mod leniencies;
 mod linear;
 mod merge;

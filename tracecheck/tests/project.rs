@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tracecheck::schema::{Durability, Event, Header, Node, Record, RunId, SCHEMA, Server, Stamp};
 use tracecheck::schema::{write_header, write_record};
-use tracecheck_rules::recorded::{GONE, rules_event, settled_event};
+use tracecheck_rules::recorded::{rules_event, settled_event};
 use tracecheck_rules::{Rule, Trace, event};
 
 const SERVERS: [Server; 2] = [Server(1), Server(2)];
@@ -61,7 +61,7 @@ fn kinds_agree_with_their_formulas_on_random_traces() {
             });
         }
         if is_s2_gone {
-            push(&mut records, "run", logged(GONE, "server", json!("s2")), None);
+            push(&mut records, "run", logged("raftlab::gone", "server", json!("s2")), None);
         }
         push(&mut records, "run", settled_event(), None);
 

@@ -8,7 +8,7 @@
 
 use labrpc::Recorder;
 use labrpc::schema::{
-    Durability, Event, Fields, Header, LEVEL_FIELD, Node, RunId, SCHEMA, Server, Stamp,
+    Durability, Event, Fields, Header, KitEvent, LEVEL_FIELD, Node, RunId, SCHEMA, Server, Stamp,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
@@ -170,11 +170,6 @@ fn add_late_fields(id: &Id, fields: Fields) {
     });
 }
 
-/// Keeps a user's name for an event or a field apart from those that are reserved for the kit.
-fn unreserved(name: &str) -> String {
-    if name.starts_with("raftlab::") { format!("user::{name}") } else { name.to_owned() }
-}
-
 /// Returns the name that `name:` gave an event. The default is `event FILE:LINE`.
 fn explicit_name(metadata: &Metadata<'static>) -> Option<&'static str> {
     let default = format!("event {}:{}", metadata.file()?, metadata.line()?);
@@ -209,7 +204,7 @@ impl Subscriber for RecordingSubscriber {
             fields.insert(LEVEL_FIELD.to_owned(), metadata.level().as_str().into());
         }
         let name = collector.message.as_deref().or_else(|| explicit_name(metadata));
-        let name = unreserved(name.unwrap_or_default());
+        let name = KitEvent::unreserved(name.unwrap_or_default());
         recorder.record(Event::Logged { name, fields, span }, None, None);
     }
 
@@ -314,7 +309,7 @@ impl FieldCollector {
         if field.name() == "message" && std::mem::take(&mut self.expects_message) {
             self.message = Some(value.to_string());
         } else {
-            self.fields.insert(unreserved(field.name()), value.into());
+            self.fields.insert(KitEvent::unreserved(field.name()), value.into());
         }
     }
 }
@@ -353,7 +348,7 @@ impl Visit for FieldCollector {
         let sources = successors(error.source(), |error| (*error).source());
         let sources: Vec<String> = sources.map(ToString::to_string).collect();
         if !sources.is_empty() {
-            let name = unreserved(&format!("{field}.sources"));
+            let name = KitEvent::unreserved(&format!("{field}.sources"));
             self.fields.entry(name).or_insert_with(|| format!("[{}]", sources.join(", ")).into());
         }
     }

@@ -3,14 +3,17 @@
 use crate::kinds::{Definition, Kind};
 use crate::rule::Rule;
 use crate::trace::Trace;
-pub use crate::trace::{GONE, SETTLED};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_judge::{RuleInfo, Verdict, is_from_real_cluster};
-use tracecheck_schema::{Event, Fields, Node, Record, Server};
+use tracecheck_schema::{Event, KitEvent, Node, Record, Server};
 
-/// The first record of a simulated run, and of each process of a real one.
+#[deprecated(note = "use `KitEvent::Gone`")]
+pub const GONE: &str = "raftlab::gone";
+#[deprecated(note = "use `KitEvent::Settled`")]
+pub const SETTLED: &str = "raftlab::settled";
+#[deprecated(note = "use `KitEvent::Rules`")]
 pub const RULES: &str = "raftlab::rules";
 
 /// Stands for a project's rules if they are not known.
@@ -19,9 +22,8 @@ static ALL_RULES: RuleInfo = RuleInfo::custom("rules", "The project's rules hold
 /// Returns the event that carries these rules.
 pub fn rules_event<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> Event {
     let definitions: Vec<&Definition> = rules.into_iter().map(|rule| &rule.definition).collect();
-    let value = serde_json::to_value(definitions).expect("definitions are plain data");
-    let fields = Fields::from([("rules".to_owned(), value)]);
-    Event::Logged { name: RULES.to_owned(), fields, span: None }
+    let rules = serde_json::to_value(definitions).expect("definitions are plain data");
+    KitEvent::Rules { rules }.encode()
 }
 
 /// Returns a rule that stands for a check that only the project's tests can make.
@@ -32,7 +34,7 @@ pub fn function_in_tests(info: &RuleInfo) -> Rule {
 
 /// Returns the event that makes a simulated run [complete](Trace::is_complete).
 pub fn settled_event() -> Event {
-    Event::Logged { name: SETTLED.to_owned(), fields: Fields::new(), span: None }
+    KitEvent::Settled.encode()
 }
 
 /// Judges the records of `files`, in causal order, by the rules that they carry. The running
@@ -109,10 +111,8 @@ fn is_suspicious(rule: &Rule, trace: &Trace<'_>) -> bool {
 fn carried_rules(records: &[Record], is_real: bool) -> Result<Vec<Definition>, String> {
     let mut processes = BTreeMap::new();
     for Record { at, event, .. } in records {
-        if let Event::Logged { name, fields, .. } = event
-            && name == RULES
-        {
-            processes.insert((at.node, at.inc), fields.get("rules"));
+        if let Some(KitEvent::Rules { rules }) = KitEvent::decode(event) {
+            processes.insert((at.node, at.inc), Some(rules));
         } else if is_real {
             processes.entry((at.node, at.inc)).or_default();
         }
@@ -121,7 +121,7 @@ fn carried_rules(records: &[Record], is_real: bool) -> Result<Vec<Definition>, S
     if let Some(((other, other_inc), _)) = processes.iter().find(|(_, rules)| **rules != first) {
         return Err(format!("{node}-{inc} and {other}-{other_inc} carry different rules"));
     }
-    let rules = first.map_or(Ok(Vec::new()), |rules| serde_json::from_value(rules.clone()));
+    let rules = first.map_or(Ok(Vec::new()), serde_json::from_value);
     match rules {
         Ok(rules) if is_real && rules.is_empty() => Err("the trace carries no rules".to_owned()),
         rules => rules.map_err(|error| format!("cannot read the trace's rules: {error}")),

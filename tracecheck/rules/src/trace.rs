@@ -11,19 +11,13 @@ use std::time::Duration;
 use tracecheck_judge::order::{Order, StampError};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_judge::{RuleInfo, Verdict, Witness};
-use tracecheck_schema::{self as schema, Fields, Node, Record, Server, Stamp};
+use tracecheck_schema::{self as schema, Fields, KitEvent, Node, Record, Server, Stamp};
 
 /// The end of a simulated run, in which events no longer require others to follow. It is long
 /// enough for a call to time out.
 pub const FINAL_WINDOW: Duration = Duration::from_secs(6);
 
-/// Events whose names have this prefix are the kit's.
-const KIT_PREFIX: &str = "raftlab::";
-/// The server in the field `server` never returns.
-pub const GONE: &str = "raftlab::gone";
-/// The faults of a simulated run have ended, and the nodes have had time to finish their work.
-pub const SETTLED: &str = "raftlab::settled";
-pub(crate) const RECORDING_NODE: &str = "raftlab::node";
+pub(crate) const RECORDING_NODE: &str = KitEvent::NODE_FIELD;
 pub(crate) const NODE_FIELDS: [&str; 2] = ["node", RECORDING_NODE];
 
 /// A `tracing` event.
@@ -59,7 +53,7 @@ impl Event {
         }
         fields.get(field).map(Cow::Borrowed).ok_or_else(|| {
             let known = fields.keys().map(String::as_str);
-            let known = known.filter(|name| !name.starts_with(KIT_PREFIX)).collect();
+            let known = known.filter(|name| !KitEvent::is_reserved(name)).collect();
             let hint = suggest(similar(field, &known), &known, '`');
             Violation::undecided(format!(
                 "{name} ({at}) has no field `{field}`. {hint} Otherwise, add it to the event or \
@@ -131,10 +125,12 @@ impl<'a> Trace<'a> {
                     let fields = fields_of(parent).into_iter().chain(fields.clone()).collect();
                     spans.insert(*at, fields);
                 }
-                schema::Event::Logged { name, fields, .. } if name.starts_with(KIT_PREFIX) => {
-                    is_complete |= name == SETTLED;
-                    let server = fields.get("server").filter(|_| name == GONE);
-                    gone.extend(server.and_then(|server| server.as_str()?.parse::<Server>().ok()));
+                schema::Event::Logged { name, .. } if KitEvent::is_reserved(name) => {
+                    match KitEvent::decode(event) {
+                        Some(KitEvent::Settled) => is_complete = true,
+                        Some(KitEvent::Gone { server }) => gone.extend([server]),
+                        _ => {}
+                    }
                 }
                 schema::Event::Logged { name, fields, span } => {
                     // A caller's span must not hide the recording node.

@@ -14,11 +14,11 @@
 //! or on the service.
 
 mod body;
-mod change;
 mod digest;
 mod event;
 mod holding;
 mod id;
+mod kit_event;
 mod line;
 mod message;
 mod record;
@@ -29,6 +29,7 @@ pub use event::{Action, EntryId, Event, Failed, Fields, LEVEL_FIELD, Trace, form
 pub use holding::{Holding, ShardStatus};
 pub use id::{Node, ParseNodeError, Stamp};
 pub use line::{Line, LineError, read_declared_events, read_line, write_header, write_record};
+pub use kit_event::{KitEvent, KitEventKind};
 pub use message::{Kind, KvKind, RejectReason, Says};
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
 pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};

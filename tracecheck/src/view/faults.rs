@@ -3,8 +3,7 @@
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::join_and;
-use tracecheck_rules::recorded::GONE;
-use tracecheck_schema::{Event, Node, Record, Server};
+use tracecheck_schema::{Event, KitEvent, Record, Server};
 
 /// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -53,9 +52,8 @@ impl Faults {
                 self.set(now, (server_id, Fault::Paused), None);
                 self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
             }
-            Event::Logged { ref name, ref fields, .. } if name == GONE => {
-                let node = fields.get("server").and_then(|server| server.as_str()?.parse().ok());
-                if let Some(Node::Server(server)) = node {
+            Event::Logged { .. } => {
+                if let Some(KitEvent::Gone { server }) = KitEvent::decode(&record.event) {
                     self.set(now, (server, Fault::Down), Some("gone for good".to_owned()));
                 }
             }

@@ -1,7 +1,7 @@
 //! The simulated cluster of one run, as its test controls it.
 
 use adversary::{Adversary, FaultModel, Target};
-use labrpc::schema::{self, Event, Fields, Server};
+use labrpc::schema::{self, Event, KitEvent, Server};
 use labrpc::{Handler, Wire};
 use labrpc_sim::{Describe, Sim};
 use protocol::{History, Model, Network, Node, Violation};
@@ -78,9 +78,7 @@ impl Launcher {
     /// Keeps a server down, unless shrinking has left out its crash.
     fn retire(&self, server: Server) {
         if !self.sim.is_up(server.into()) && self.gone.borrow_mut().insert(server) {
-            let fields = Fields::from_iter([("server".to_owned(), server.to_string().into())]);
-            let event = Event::Logged { name: "raftlab::gone".to_owned(), fields, span: None };
-            self.sim.controller().record(event, None, None);
+            self.sim.controller().record(KitEvent::Gone { server }.encode(), None, None);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Adds the verdicts of a project's rules to a run, which is then cut off at the first violation.
 
 use crate::cluster::Histories;
-use labrpc::schema::Event;
+use labrpc::schema::KitEvent;
 use protocol::{Rule, Trace, Violation};
 use scenario::{Ending, Run, catch_panic};
 use std::sync::LazyLock;
 use tracecheck::{RuleInfo, Verdict};
-use tracecheck_rules::recorded::{RULES, function_in_tests, rules_event};
+use tracecheck_rules::recorded::{function_in_tests, rules_event};
 
 pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
     "linearizability",
@@ -51,7 +51,7 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], histories: &Histories) 
 /// Adds the models to the trace's rules, so that other programs do not pass it without them.
 fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
     if let Some(record) = run.records.first_mut()
-        && matches!(&record.event, Event::Logged { name, .. } if name == RULES)
+        && matches!(KitEvent::decode(&record.event), Some(KitEvent::Rules { .. }))
     {
         record.event = rules_event(rules.iter().chain([&*MODELS]));
     }

@@ -1,10 +1,10 @@
 //! Keeps a simulated run's operations in memory, for models whose calls cannot be serialized.
 
-use super::recorded::{describe_call, describe_outcome, log};
+use super::recorded::{describe_call, describe_outcome};
 use super::verdict::{Operation, judge};
 use super::{Model, Outcome};
 use labrpc::Recorder;
-use labrpc::schema::Fields;
+use labrpc::schema::{Event, Fields};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use tracecheck_rules::Violation;
@@ -33,8 +33,10 @@ impl<M: Model> History<M> {
         operation: impl Future<Output = Outcome<M::Output>>,
     ) -> Outcome<M::Output> {
         let recorder = (self.recorder)();
-        let log =
-            |name| (self.clock.replace(self.clock.get() + 1), log(&recorder, name, Fields::new()));
+        let log = |name| {
+            let event = Event::Logged { name, fields: Fields::new(), span: None };
+            (self.clock.replace(self.clock.get() + 1), recorder.record(event, None, None))
+        };
         let index = self.operations.borrow().len();
         let text = format!("{call:?}");
         let invoked = log(describe_call(&text));

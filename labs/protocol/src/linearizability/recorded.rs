@@ -7,19 +7,13 @@
 use super::verdict::{Operation, judge};
 use super::{Model, Outcome};
 use crate::Node;
-use labrpc::schema::{Event, Fields, Record, Stamp};
-use labrpc::{Recorder, decode, encode};
+use labrpc::schema::{KitEvent, Record, Stamp};
+use labrpc::{decode, encode};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::any::type_name;
 use std::collections::BTreeMap;
 use tracecheck_rules::{Trace, Violation};
-
-const MODEL_FIELD: &str = "raftlab::model";
-/// The call or the outcome.
-const VALUE_FIELD: &str = "raftlab::value";
-/// In a response, the sequence number of the invocation's record.
-const INVOCATION_FIELD: &str = "raftlab::invocation";
 
 impl Node {
     /// Runs `operation`, which performs `call`, and records both for [`linearizable`]:
@@ -31,22 +25,16 @@ impl Node {
         operation: impl Future<Output = Outcome<M::Output>>,
     ) -> Outcome<M::Output> {
         let text = format!("{call:?}");
-        let invoked = log(self.recorder(), describe_call(&text), fields::<M>(&call));
+        let record = |text, value, invocation| {
+            let model = type_name::<M>().to_owned();
+            let event = KitEvent::Operation { text, model, value, invocation };
+            self.recorder().record(event.encode(), None, None)
+        };
+        let invoked = record(describe_call(&text), encode(&call), None);
         let outcome = operation.await;
-        let mut fields = fields::<M>(&outcome);
-        fields.insert(INVOCATION_FIELD.to_owned(), invoked.seq.into());
-        log(self.recorder(), describe_outcome(&text, &outcome), fields);
+        record(describe_outcome(&text, &outcome), encode(&outcome), Some(invoked.seq));
         outcome
     }
-}
-
-fn fields<M>(value: &impl Serialize) -> Fields {
-    let model = (MODEL_FIELD.to_owned(), type_name::<M>().into());
-    Fields::from([model, (VALUE_FIELD.to_owned(), encode(value).into())])
-}
-
-pub(super) fn log(recorder: &Recorder, name: String, fields: Fields) -> Stamp {
-    recorder.record(Event::Logged { name, fields, span: None }, None, None)
 }
 
 pub(super) fn describe_call(call: &str) -> String {
@@ -76,11 +64,11 @@ where
 }
 
 /// Returns a model that has operations in the trace, although no rule has checked them.
-pub fn unchecked_model<'a>(trace: &Trace<'a>) -> Option<&'a str> {
+pub fn unchecked_model(trace: &Trace<'_>) -> Option<String> {
     let checked = trace.checked_models.lock().expect("no holder panics");
-    trace.records.iter().find_map(|record| {
-        let Event::Logged { fields, .. } = &record.event else { return None };
-        fields.get(MODEL_FIELD)?.as_str().filter(|model| !checked.contains(model))
+    trace.records.iter().find_map(|record| match KitEvent::decode(&record.event)? {
+        KitEvent::Operation { model, .. } if !checked.contains(model.as_str()) => Some(model),
+        _ => None,
     })
 }
 
@@ -89,9 +77,10 @@ where
     M: Model<Call: DeserializeOwned, Output: DeserializeOwned>,
 {
     let mut operations: BTreeMap<Stamp, Operation<M>> = BTreeMap::new();
-    for (rank, (at, name, fields)) in select(records, type_name::<M>())?.into_iter().enumerate() {
-        let Some(seq) = fields.get(INVOCATION_FIELD).and_then(|seq| seq.as_u64()) else {
-            let call = read_value(at, name, fields, |call| describe_call(&format!("{call:?}")))?;
+    for (rank, step) in select(records, type_name::<M>())?.into_iter().enumerate() {
+        let Step { at, ref name, invocation, .. } = step;
+        let Some(seq) = invocation else {
+            let call = read_value(&step, |call| describe_call(&format!("{call:?}")))?;
             operations.insert(at, Operation { call, invoked: (rank, at), response: None });
             continue;
         };
@@ -99,22 +88,28 @@ where
             Violation::undecided(format!("the trace lacks the invocation of `{name}` ({at})."))
         })?;
         let call = format!("{:?}", operation.call);
-        let outcome = read_value(at, name, fields, |outcome| describe_outcome(&call, outcome))?;
+        let outcome = read_value(&step, |outcome| describe_outcome(&call, outcome))?;
         operation.response = Some(((rank, at), outcome));
     }
     Ok(operations.into_values().collect())
 }
 
+/// The record of an invocation or a response. See [`KitEvent::Operation`].
+struct Step {
+    at: Stamp,
+    name: String,
+    value: Vec<u8>,
+    invocation: Option<u64>,
+}
+
 /// Returns a model's records in real-time order. That of a merged trace is only causal.
-fn select<'a>(
-    records: &'a [Record],
-    model: &str,
-) -> Result<Vec<(Stamp, &'a str, &'a Fields)>, Violation> {
+fn select(records: &[Record], wanted_model: &str) -> Result<Vec<Step>, Violation> {
     let mut selected = Vec::new();
     let mut clocks = BTreeMap::new();
     for Record { at, t_ns, event, .. } in records {
-        if let Event::Logged { name, fields, .. } = event
-            && fields.get(MODEL_FIELD).is_some_and(|name| name == model)
+        if let Some(KitEvent::Operation { text, model, value, invocation }) =
+            KitEvent::decode(event)
+            && model == wanted_model
         {
             if clocks.insert(at.node, t_ns) > Some(t_ns) {
                 return Err(Violation::undecided(format!(
@@ -122,7 +117,7 @@ fn select<'a>(
                      the run."
                 )));
             }
-            selected.push((t_ns, (*at, name.as_str(), fields)));
+            selected.push((t_ns, Step { at: *at, name: text, value, invocation }));
         }
     }
     selected.sort_by_key(|(t_ns, _)| *t_ns);
@@ -131,9 +126,7 @@ fn select<'a>(
 
 /// The encoding has no types, so a value counts only if it prints as it did when it was recorded.
 fn read_value<T: DeserializeOwned>(
-    at: Stamp,
-    name: &str,
-    fields: &Fields,
+    Step { at, name, value, .. }: &Step,
     describe: impl Fn(&T) -> String,
 ) -> Result<T, Violation> {
     // A hash map prints its entries in any order.
@@ -142,9 +135,8 @@ fn read_value<T: DeserializeOwned>(
         bytes.sort_unstable();
         bytes
     };
-    let bytes = fields.get(VALUE_FIELD).and_then(|bytes| Vec::deserialize(bytes).ok());
-    let cause = match decode(&bytes.unwrap_or_default()).map(|value| (describe(&value), value)) {
-        Ok((text, value)) if text == name || sorted(&text) == sorted(name) => return Ok(value),
+    let cause = match decode(value).map(|value| (describe(&value), value)) {
+        Ok((text, value)) if text == *name || sorted(&text) == sorted(name) => return Ok(value),
         Ok((text, _)) => format!("it is deserialized as `{text}`"),
         Err(error) => error,
     };

@@ -1,0 +1,52 @@
+//! The kit's additions to the trace format.
+
+use crate::script::s;
+use serde_json::json;
+use tracecheck::schema::{Event, KitEvent, Node};
+
+/// One event of each kind, with its recorded body. Released traces contain these bytes.
+fn examples() -> [(KitEvent, &'static str); 6] {
+    let (text, model) = ("Pop fails".to_owned(), "Queue".to_owned());
+    [
+        (
+            KitEvent::ChangeDone { voters: vec![s(1), s(2)], learners: Vec::new() },
+            r#""raftlab::change done","fields":{"learners":"","voters":"s1,s2"}"#,
+        ),
+        (KitEvent::Gone { server: s(2) }, r#""raftlab::gone","fields":{"server":"s2"}"#),
+        (KitEvent::Settled, r#""raftlab::settled","fields":{}"#),
+        (KitEvent::Rules { rules: json!([]) }, r#""raftlab::rules","fields":{"rules":[]}"#),
+        (
+            KitEvent::Tracer { node: Node::Client(1), identity: "coord".to_owned() },
+            r#""raftlab::tracer","fields":{"identity":"coord","node":"c1"}"#,
+        ),
+        (
+            KitEvent::Operation { text, model, value: vec![1], invocation: Some(7) },
+            r#""Pop fails","fields":{"raftlab::invocation":7,"raftlab::model":"Queue","raftlab::value":[1]}"#,
+        ),
+    ]
+}
+
+#[test]
+fn events_keep_their_bytes_and_match_their_reference_entries() {
+    for ((example, expected), kind) in examples().into_iter().zip(KitEvent::KINDS) {
+        let event = example.clone().encode();
+        let mut body = Vec::new();
+        event.write_body(&mut body).expect("it can be serialized");
+        assert_eq!(String::from_utf8_lossy(&body), format!(r#"{{"name":{expected},"span":null}}"#));
+        assert_eq!(KitEvent::decode(&event), Some(example));
+
+        let Event::Logged { name, fields, .. } = event else { panic!("not a Logged event") };
+        assert!(if kind.is_field { fields.contains_key(kind.name) } else { name == kind.name });
+        assert_eq!(fields.len(), kind.fields.len(), "{name}");
+        assert!(kind.fields.iter().all(|(field, _)| fields.contains_key(*field)), "{name}");
+    }
+}
+
+#[test]
+fn other_and_malformed_events_are_not_decoded() {
+    for name in ["gone", "raftlab::gone", "raftlab::change done", "raftlab::from the future"] {
+        let fields = [("server".to_owned(), json!("c1"))].into();
+        let event = Event::Logged { name: name.to_owned(), fields, span: None };
+        assert_eq!(KitEvent::decode(&event), None, "{name}");
+    }
+}
