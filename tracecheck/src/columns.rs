@@ -4,6 +4,7 @@
 //! Colour is never the only cue: annotated rows start with `>`.
 
 use crate::phrase::phrase_within;
+use crate::read::NS_PER_LINE;
 use owo_colors::{AnsiColors, OwoColorize};
 use std::collections::BTreeMap;
 pub use tracecheck_judge::cells::wrap;
@@ -69,6 +70,8 @@ pub struct Table<'a> {
     cell: usize,
     /// Whether events from clients that have no column are shown as full-width rows.
     clients: bool,
+    /// Whether times are shown as line numbers.
+    lines: bool,
 }
 
 impl<'a> Table<'a> {
@@ -80,6 +83,7 @@ impl<'a> Table<'a> {
             cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60),
             nodes,
             clients: false,
+            lines: false,
         }
     }
 
@@ -90,9 +94,16 @@ impl<'a> Table<'a> {
         self
     }
 
+    /// Shows the line of each record of a DistributedClocks log, which has no times.
+    pub fn with_line_numbers(mut self) -> Table<'a> {
+        self.lines = true;
+        self
+    }
+
     /// Appends the header line.
     pub fn head(&self, out: &mut String) {
-        let mut line = format!("{:>w$} ", "seconds", w = MARGIN - 1);
+        let unit = if self.lines { "line" } else { "seconds" };
+        let mut line = format!("{unit:>w$} ", w = MARGIN - 1);
         for (index, node) in self.nodes.iter().enumerate() {
             line.push_str(&self.paint(index, &format!("{:<w$}", node.to_string(), w = self.cell)));
             line.push(' ');
@@ -104,7 +115,12 @@ impl<'a> Table<'a> {
     pub fn row(&self, record: &Record, out: &mut String) {
         let note = self.options.notes.get(&record.at);
         let marker = if note.is_some() { '>' } else { ' ' };
-        let time = format!("{marker}{:>w$} ", format_seconds(record.t_ns), w = MARGIN - 2);
+        let time = if self.lines {
+            (record.t_ns / NS_PER_LINE).to_string()
+        } else {
+            format_seconds(record.t_ns)
+        };
+        let time = format!("{marker}{time:>w$} ", w = MARGIN - 2);
         let total_width = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
         let mut text = phrase_within(record, self.cell);
         let (column, width) = match placement(record) {

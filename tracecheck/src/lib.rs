@@ -15,14 +15,17 @@ mod deprecated;
 mod explain;
 mod faults;
 mod judge_text;
+mod other_formats;
 mod phrase;
 mod stopwatch;
+mod tracing_log;
 
 #[doc(hidden)]
 pub mod cli;
 pub mod columns;
 pub mod linear;
 pub mod otlp;
+pub mod outages;
 pub mod read;
 #[doc(hidden)]
 pub mod reference;

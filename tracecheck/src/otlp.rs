@@ -41,6 +41,8 @@ pub struct Spans {
     operations_by_digest: BTreeMap<u64, Op>,
     /// The `tracing` spans, by their first record.
     traced_spans: BTreeMap<Stamp, message::Span>,
+    /// The latest incarnation of each node.
+    incarnations: BTreeMap<Node, u32>,
     last_ns: u64,
     /// The hash of the run so far.
     run_hash: Xxh3Default,
@@ -75,6 +77,13 @@ impl Spans {
         let node = record.at.node;
         let now = record.t_ns;
         self.last_ns = self.last_ns.max(now);
+        // A server's next incarnation ends its outage.
+        if let Some(inc) = self.incarnations.insert(node, record.at.inc)
+            && inc < record.at.inc
+            && let Some(outage) = self.traced_spans.get_mut(&Stamp { node, inc, seq: 0 })
+        {
+            outage.end_time_unix_nano = now.to_string();
+        }
         match &record.event {
             Event::Invoke { op, call } => {
                 self.begin(node, *op, None, call.to_string(), CLIENT, now)
@@ -123,7 +132,7 @@ impl Spans {
                 self.operations_by_digest.insert(*operation, *op);
             }
             Event::SpanStart { name, fields, parent } => {
-                self.begin_traced(record, name, fields, *parent)
+                self.begin_traced(record.at, now, name, fields, *parent);
             }
             Event::SpanEnd { span, .. } => {
                 if let Some(span) = self.traced_spans.get_mut(span) {
@@ -147,18 +156,32 @@ impl Spans {
                     });
                 }
             }
-            Event::Crash { server_id } => self.end_traced(Some((*server_id).into()), now),
+            Event::Crash { server_id } => self.crash((*server_id).into(), now),
             _ => {}
         }
     }
 
+    /// Ends a server's open spans, and begins one for the time in which it is down.
+    fn crash(&mut self, node: Node, now: u64) {
+        self.end_traced(Some(node), now);
+        for span in self.spans.iter_mut().filter(|span| span.node == node) {
+            span.to.get_or_insert(now);
+        }
+
+        // No record has the number 0, so this is not the key of another span.
+        let at = Stamp { node, inc: self.incarnations.get(&node).copied().unwrap_or(0), seq: 0 };
+        self.begin_traced(at, now, "down", &Fields::new(), None).status.message =
+            "the server is down".to_owned();
+    }
+
     fn begin_traced(
         &mut self,
-        record: &Record,
+        at: Stamp,
+        now: u64,
         name: &str,
         fields: &Fields,
         parent: Option<Stamp>,
-    ) {
+    ) -> &mut message::Span {
         // The high bit keeps these IDs apart from those of derived spans.
         let id = (1 << 63) + self.traced_spans.len() as u64;
         let parent = parent.and_then(|parent| self.traced_spans.get(&parent));
@@ -168,7 +191,7 @@ impl Spans {
             parent_span_id: parent.map(|parent| parent.span_id.clone()).unwrap_or_default(),
             name: name.to_owned(),
             kind: INTERNAL,
-            start_time_unix_nano: record.t_ns.to_string(),
+            start_time_unix_nano: now.to_string(),
             end_time_unix_nano: String::new(),
             attributes: message::Attribute::all(fields),
             events: Vec::new(),
@@ -177,7 +200,7 @@ impl Spans {
                 message: "the node or the trace ends before this span".to_owned(),
             },
         };
-        self.traced_spans.insert(record.at, span);
+        self.traced_spans.entry(at).or_insert(span)
     }
 
     /// Ends the open spans of one node, or of all nodes.
@@ -259,6 +282,7 @@ impl Spans {
             .extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
         let error = match (span.to, outcome) {
             (None, _) => Some("the trace ends before this operation completes"),
+            (_, None) if span.kind == SERVER => Some("the server went down"),
             (_, Some(KvOutcome::Failed {})) => Some("failed without effect"),
             (_, Some(KvOutcome::Unknown {})) => Some("outcome unknown"),
             _ => None,

@@ -37,6 +37,12 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
         Event::VoteConfirm { candidate_server_id, term, .. } => {
             format!("votes for {candidate_server_id} t{term}")
         }
+        // Without the voter's state, nothing could have found a reason.
+        Event::VoteReject { candidate_server_id, term, reason: None, .. }
+            if record.state.is_none() =>
+        {
+            format!("refuses to vote for {candidate_server_id} t{term}")
+        }
         Event::VoteReject { candidate_server_id, term, reason, .. } => {
             format!("refuses to vote for {candidate_server_id} t{term}: {}", format_reason(*reason))
         }
@@ -44,6 +50,9 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
         Event::ProposalRejected { term, .. } => format!("lost t{term}"),
         Event::CoordElected { term, .. } => format!("LEADER t{term}"),
         Event::CoordStepDown { term, .. } => format!("steps down as leader t{term}"),
+        Event::Crash { server_id } if record.server() == Some(*server_id) => {
+            "✗ down: its trace ends here".to_owned()
+        }
         Event::TimerFired { timer } => format!("{} fires", timer_name(*timer)),
         other => log_phrase(other)
             .or_else(|| service_phrase(other, max_width.max(DEFAULT_WIDTH)))
@@ -137,7 +146,7 @@ fn protocol_phrase(event: &Event) -> Option<String> {
             Some(KitEvent::Rules { .. }) => "states the rules".to_owned(),
             Some(KitEvent::Settled) => "the test ends".to_owned(),
             Some(KitEvent::Gone { server }) => format!("✗ {server} is gone for good"),
-            Some(KitEvent::Tracer { node, identity }) => format!("{node} is {identity}"),
+            Some(KitEvent::Tracer { node, identity }) => format!("{node} is the tracer {identity}"),
             _ => format!("{name} {}", format_fields(fields)).trim().to_owned(),
         },
         Event::SpanStart { name, fields, .. } => {

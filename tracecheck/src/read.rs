@@ -1,12 +1,17 @@
-//! Reads a trace line by line, keeping only one line in memory.
+//! Reads a trace line by line, keeping only one line in memory. The log of a DistributedClocks
+//! tracing server is converted to a trace, which takes the whole file.
 //!
 //! Any input yields either a record or an error message that gives the line number and says what to
 //! do.
 
 use crate::text::{NOT_TEXT, Text};
+use crate::tracing_log::{self, Entry};
+use crate::{escape_control, other_formats};
 use std::io::{BufRead, Read};
 use tracecheck_schema::{Action, Header, Line, LineError, Record, SCHEMA};
 use tracecheck_schema::{read_declared_events, read_line};
+
+pub use crate::tracing_log::{NS_PER_LINE, TRACING_KIT};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
@@ -14,6 +19,9 @@ pub use crate::deprecated::LONGEST;
 
 /// The maximum length of a line, in bytes.
 pub const MAX_LINE_BYTES: usize = 16 << 20;
+
+/// The number of bytes after the first line that are read to recognize another format.
+const MAX_SAMPLE_BYTES: u64 = 64 << 10;
 
 /// An error from reading a trace, with its location.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +34,12 @@ pub struct ReadError {
 }
 
 impl ReadError {
+    /// Returns an error about the whole file. [`Problem`] is exhaustive, so it cannot gain a variant.
+    pub(crate) fn unsupported(reason: impl Into<String>) -> ReadError {
+        let error = std::io::Error::new(std::io::ErrorKind::InvalidData, reason.into());
+        ReadError { line: 0, problem: Problem::Io(error) }
+    }
+
     /// Whether the only problem is an incomplete last line.
     pub fn is_cut(&self) -> bool {
         matches!(self.problem, Problem::Cut)
@@ -85,7 +99,7 @@ pub enum Problem {
         "is a second header, but a file must contain only one run; split the file at this line"
     )]
     SecondHeader,
-    /// An I/O error occurred.
+    /// An I/O error occurred, or the file is in another format, which the message names.
     #[error("cannot be read: {0}")]
     Io(std::io::Error),
 }
@@ -96,28 +110,41 @@ pub struct Reader<R> {
     line: u64,
     buffer: Vec<u8>,
     declared_events: Option<Vec<Action>>,
+    /// The remaining records, if the input had to be converted.
+    converted: Option<std::vec::IntoIter<NextRecord>>,
 }
+
+/// A record with its line.
+type NextRecord = Result<(u64, Record), ReadError>;
 
 impl<R: BufRead> Reader<R> {
     /// Reads the header.
     ///
     /// # Errors
     ///
-    /// Returns an error if the first line is not a header with the supported schema version.
-    pub fn open(input: R) -> Result<(Header, Reader<R>), ReadError> {
+    /// Returns an error if the first line is not a header with the supported schema version, unless
+    /// the input is a valid DistributedClocks log.
+    pub fn open(mut input: R) -> Result<(Header, Reader<R>), ReadError> {
+        if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
+            return Err(ReadError::unsupported(reason));
+        }
         let input = Text::new(input);
-        let mut reader = Reader { input, line: 0, buffer: Vec::new(), declared_events: None };
+        let buffer = Vec::new();
+        let mut reader = Reader { input, line: 0, buffer, declared_events: None, converted: None };
         if !reader.fill()? {
             return Err(ReadError { line: 0, problem: Problem::Empty });
         }
-        match reader.parse(true)? {
-            Line::Header(header) => {
-                let text = String::from_utf8_lossy(&reader.buffer);
-                reader.declared_events = read_declared_events(&text)
-                    .map_err(|error| reader.error(problem(&text, true, true, error)))?;
+        match reader.parse(true) {
+            Ok(Line::Header(header)) => {
+                reader.declared_events = read_declared_events(reader.text()?)
+                    .map_err(|error| reader.error(problem("", true, error)))?;
                 Ok((header, reader))
             }
-            Line::Record(_) => Err(reader.error(Problem::NotAHeader("it is a record".to_owned()))),
+            Ok(Line::Record(_)) => {
+                Err(reader.error(Problem::NotAHeader("it is a record".to_owned())))
+            }
+            Err(_) if reader.is_tracing_log() => Ok((reader.convert()?, reader)),
+            Err(error) => Err(reader.other_format().map_or(error, ReadError::unsupported)),
         }
     }
 
@@ -126,9 +153,56 @@ impl<R: BufRead> Reader<R> {
         self.declared_events.as_deref()
     }
 
+    fn is_tracing_log(&self) -> bool {
+        let first = String::from_utf8_lossy(&self.buffer);
+        first.trim_start().starts_with('{') && first.contains("\"TracerIdentity\"")
+    }
+
+    /// Reads a DistributedClocks log, starting with the line in the buffer.
+    fn convert(&mut self) -> Result<Header, ReadError> {
+        let mut entries = Vec::new();
+        let mut cut = None;
+        loop {
+            match self.parse_entry() {
+                Ok(entry) => entries.push(entry),
+                Err(error) if error.is_cut() => cut = Some(error),
+                Err(error) => return Err(error),
+            }
+            if !self.fill()? {
+                break;
+            }
+        }
+
+        let (header, records) =
+            tracing_log::convert(entries, cut.is_some()).map_err(ReadError::unsupported)?;
+        let records: Vec<NextRecord> = records.into_iter().map(Ok).chain(cut.map(Err)).collect();
+        self.converted = Some(records.into_iter());
+        Ok(header)
+    }
+
+    fn parse_entry(&self) -> Result<Entry, ReadError> {
+        let text = self.text()?;
+        Entry::parse(self.line, text).map_err(|reason| {
+            if is_cut(text) {
+                return self.error(Problem::Cut);
+            }
+            self.error(Problem::NotARecord(escape_control(&format!("it {reason}"))))
+        })
+    }
+
+    /// Returns a message that names the input's format, if it is a known one.
+    fn other_format(&mut self) -> Option<String> {
+        (&mut self.input).take(MAX_SAMPLE_BYTES).read_to_end(&mut self.buffer).ok()?;
+        let start = String::from_utf8_lossy(&self.buffer);
+        other_formats::history(&start).or_else(|| other_formats::output(&start))
+    }
+
     /// Returns the next record with its line, or `None` at the end. Nothing more can be read after
     /// an error.
     pub fn next_record(&mut self) -> Option<Result<(u64, Record), ReadError>> {
+        if let Some(records) = &mut self.converted {
+            return records.next();
+        }
         match self.fill() {
             Ok(false) => None,
             Ok(true) => Some(self.parse(false).and_then(|line| match line {
@@ -165,27 +239,29 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
+    /// Returns the line in the buffer.
+    fn text(&self) -> Result<&str, ReadError> {
+        std::str::from_utf8(&self.buffer).map_err(|error| {
+            let is_cut = !self.buffer.ends_with(b"\n") && error.error_len().is_none();
+            self.error(if is_cut { Problem::Cut } else { Problem::NotText })
+        })
+    }
+
     fn parse(&self, first: bool) -> Result<Line, ReadError> {
-        let is_complete = self.buffer.last() == Some(&b'\n');
-        let text = match std::str::from_utf8(&self.buffer) {
-            Ok(text) => text,
-            Err(error) if !is_complete && error.error_len().is_none() => {
-                return Err(self.error(Problem::Cut));
-            }
-            Err(_) => return Err(self.error(Problem::NotText)),
-        };
-        read_line(text, first).map_err(|error| self.error(problem(text, is_complete, first, error)))
+        let text = self.text()?;
+        read_line(text, first).map_err(|error| self.error(problem(text, first, error)))
     }
 }
 
-fn problem(text: &str, is_complete: bool, first: bool, error: LineError) -> Problem {
-    // Only the last line can lack a newline. If its JSON is incomplete, the line was cut off.
-    let ends_early = || {
-        let parsed = serde_json::from_str::<serde_json::Value>(text);
-        parsed.is_err_and(|error| error.is_eof())
-    };
+/// Whether a line was cut off. Only the last line can lack a newline.
+fn is_cut(text: &str) -> bool {
+    let parse = || serde_json::from_str::<serde_json::Value>(text);
+    !text.ends_with('\n') && parse().is_err_and(|error| error.is_eof())
+}
+
+fn problem(text: &str, first: bool, error: LineError) -> Problem {
     match error {
-        LineError::NotJson(_) if !is_complete && ends_early() => Problem::Cut,
+        LineError::NotJson(_) if is_cut(text) => Problem::Cut,
         LineError::NotJson(reason) => Problem::NotJson(reason),
         LineError::NotARecord(reason) if first => Problem::NotAHeader(reason),
         LineError::NotARecord(_) if read_line(text, true).is_ok() => Problem::SecondHeader,

@@ -2,9 +2,10 @@
 //!
 //! Memory use grows with the number of elections, not with the number of records.
 
+use crate::outages::Outage;
 use std::collections::BTreeMap;
 use tracecheck_schema::{
-    Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term,
+    Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term, Trace,
 };
 
 /// Statistics for one run.
@@ -45,6 +46,7 @@ pub struct Stats {
     pub lost_unknown: u64,
     last_commit: u64,
     commit_gap: (u64, u64),
+    unrecorded_crashes: u64,
 }
 
 /// The period during which a server was the leader of a term.
@@ -110,6 +112,7 @@ impl Stats {
             lost_unknown: 0,
             last_commit: 0,
             commit_gap: (0, 0),
+            unrecorded_crashes: 0,
         }
     }
 
@@ -128,8 +131,12 @@ impl Stats {
     fn count(&mut self, record: &Record) {
         let server = record.server();
         match record.event {
-            Event::Proposal { .. } => self.attempts += 1,
+            Event::Proposal { term, .. } => {
+                self.attempts += 1;
+                self.highest_term = self.highest_term.max(term);
+            }
             Event::CoordElected { server_id, term } => {
+                self.highest_term = self.highest_term.max(term);
                 self.end_reign(server_id, record.t_ns);
                 let from_ns = record.t_ns;
                 let until_ns = None;
@@ -190,6 +197,27 @@ impl Stats {
     /// Returns the number of events with this action.
     pub fn count_of(&self, action: Action) -> u64 {
         self.actions.get(action.name()).copied().unwrap_or(0)
+    }
+
+    /// Returns the number of events in this family.
+    pub fn count_in(&self, trace: Trace) -> u64 {
+        let actions = Action::ALL.iter().filter(|action| action.trace() == trace);
+        actions.map(|action| self.count_of(*action)).sum()
+    }
+
+    /// Adds an outage, after all records. Its time must count from the same start as theirs.
+    pub fn add_outage(&mut self, outage: &Outage) {
+        self.unrecorded_crashes += u64::from(outage.is_crash);
+        for reign in self.leaders.iter_mut().filter(|reign| reign.server == outage.server) {
+            if (reign.from_ns..reign.until_ns.unwrap_or(u64::MAX)).contains(&outage.t_ns) {
+                reign.until_ns = Some(outage.t_ns);
+            }
+        }
+    }
+
+    /// Returns the number of crashes, including those among the outages.
+    pub fn crashes(&self) -> u64 {
+        self.count_of(Action::Crash) + self.unrecorded_crashes
     }
 
     /// Returns the longest period without a leader.

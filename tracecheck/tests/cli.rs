@@ -104,9 +104,10 @@ fn unreadable_files_produce_a_one_line_error() {
     let files: Vec<(&str, Vec<u8>, &str)> = vec![
         ("empty", vec![], "the file is empty; expected a trace header"),
         ("words", b"hello\nworld\n".to_vec(), "line 1 is not valid JSON"),
+        ("gzip", vec![0x1f, 0x8b, 8, 0xff, 0xfe, b'\n', 1], "compressed with gzip"),
         (
             "binary",
-            vec![0x1f, 0x8b, 8, 0xff, 0xfe, b'\n', 1],
+            vec![0x1e, 0x8b, 8, 0xff, 0xfe, b'\n', 1],
             "line 1 is not valid UTF-8 or UTF-16",
         ),
         (

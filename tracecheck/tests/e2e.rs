@@ -30,6 +30,8 @@ fn main() -> std::process::ExitCode {
         view::page::omitted_events_are_reported,
         view::page::the_table_shows_the_state_at_the_cursor,
         view::page::lost_messages_end_in_a_cross,
+        view::page::a_killed_leader_is_shown_as_down_until_it_restarts,
+        view::page::tracing_logs_have_named_lanes_and_arrows,
         view::protocol::calls_are_named_and_can_be_filtered,
         view::shards::the_page_shows_the_groups_and_highlights_the_failing_shard,
         view::shards::the_story_of_a_shard_lists_each_entry_once,

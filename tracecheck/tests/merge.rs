@@ -151,7 +151,8 @@ fn several_files_produce_one_page() {
         args.extend(files.iter().map(String::as_str));
         let CliOutput { code, out, err } = cli.run(&args);
         assert_eq!(code, 0, "{out}{err}");
-        let record_count = killed().records.len();
+        // One more event shows that s1 is down.
+        let record_count = killed().records.len() + 1;
         assert!(
             out.contains(&format!(" {record_count} events")),
             "expected {record_count} events: {out}"

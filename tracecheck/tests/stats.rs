@@ -49,6 +49,8 @@ fn stats_are_printed_as_text() {
 ";
     assert!(out.contains(expected), "{out}");
     assert!(out.contains("  by node    run 1, net 3, s1 19, s2 17, s3 4\n"), "{out}");
+    let families = "  by family  strace 6, ctrace 0, etrace 12, ltrace 9, ktrace 0, ntrace 17,\n";
+    assert!(out.contains(families), "{out}");
 }
 
 /// Traces with clients have additional rows.
@@ -92,6 +94,9 @@ fn stats_are_printed_as_json() {
     assert_eq!(stats["messages"]["AppendRequest"]["lost"], 1);
     assert_eq!(stats["lostOfNoKnownKind"], 1);
     assert_eq!(stats["events"]["CoordCommit"], 3);
+    let families = stats["families"].as_object().expect("an object");
+    assert_eq!((families.len(), &families["etrace"]), (7, &12.into()));
+    assert_eq!(stats["records"], families.values().filter_map(|count| count.as_u64()).sum::<u64>());
     assert_eq!(stats["commits"], 2, "an entry that is committed again must count only once");
     assert!(values[1]["problem"].as_str().is_some_and(|text| text.contains("does not exist")));
 }

@@ -11,6 +11,7 @@ use super::shards::ShardData;
 use super::summary::Summary;
 use crate::story::shard_of_failure;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Durability, Index, Node, Record, Term};
 
 /// A page's data. The page must not trust the strings in it, because a trace can come from any
@@ -25,6 +26,8 @@ pub(super) struct Data {
     /// Whether a write must reach the disk before it counts.
     disks: bool,
     nodes: Nodes,
+    /// The original names of the nodes of a DistributedClocks log.
+    names: BTreeMap<Node, String>,
     /// The lanes of servers simulated by the test.
     scripted: Vec<usize>,
     /// The number of events omitted before and after the ones on the page.
@@ -69,6 +72,7 @@ impl Data {
             clients,
             shards,
             options,
+            names,
             ..
         } = view;
         let records: Vec<Record> = records.into();
@@ -124,6 +128,7 @@ impl Data {
                 (left_out.0, records.len() as u64),
             ),
             records: columns,
+            names,
             nodes,
         }
     }

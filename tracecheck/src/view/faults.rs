@@ -30,23 +30,35 @@ pub(super) struct FaultPeriod {
     since: u64,
 }
 
+#[derive(Default)]
 pub(super) struct Faults {
     servers: Vec<Server>,
     /// The cut links, as (sender, receiver) pairs.
     cut: BTreeSet<(Server, Server)>,
     current: BTreeMap<(Server, Fault), FaultPeriod>,
     ended: Vec<FaultPeriod>,
+    /// The latest incarnation of each server.
+    incarnations: BTreeMap<Server, u32>,
 }
 
 impl Faults {
     pub(super) fn new(servers: &[Server]) -> Faults {
         let servers = servers.to_vec();
-        Faults { servers, cut: BTreeSet::new(), current: BTreeMap::new(), ended: Vec::new() }
+        Faults { servers, ..Faults::default() }
     }
 
     /// Adds the record with this index.
     pub(super) fn add(&mut self, index: usize, record: &Record) {
         let now = (index, record.t_ns);
+        // The start of an incarnation may be in a file that was deleted.
+        if let Some(server) = record.server()
+            && self
+                .incarnations
+                .insert(server, record.at.inc)
+                .is_some_and(|inc| inc < record.at.inc)
+        {
+            self.set(now, (server, Fault::Down), None);
+        }
         match record.event {
             Event::Crash { server_id } => {
                 self.set(now, (server_id, Fault::Paused), None);

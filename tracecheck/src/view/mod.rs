@@ -26,13 +26,14 @@ mod protocol;
 mod shards;
 mod summary;
 
+use crate::read::{NS_PER_LINE, TRACING_KIT};
 use crate::{Stopwatch, Verdicts, Violation, is_rule_declaration};
 use clients::Clients;
 use faults::Faults;
 use logs::Logs;
 use shards::ShardChanges;
 use std::collections::{BTreeMap, VecDeque};
-use tracecheck_schema::{Header, Node, Record, RunId, Stamp, State};
+use tracecheck_schema::{Header, KitEvent, Node, Record, RunId, Stamp, State};
 
 /// Selects the part of a run that a page shows.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +79,8 @@ pub struct View {
     servers: Servers,
     clients: Clients,
     shards: ShardChanges,
+    /// The original names of the nodes of a DistributedClocks log.
+    names: BTreeMap<Node, String>,
 }
 
 /// The logs and faults of all servers: their state at the first record on the page, and the changes
@@ -108,6 +111,7 @@ impl View {
     ) -> View {
         let first = violations.first().and_then(|violation| violation.witnesses.last());
         let awaited_record = first.map(|witness| witness.at).filter(|_| options.from.is_none());
+        let options = Options { lines: options.lines || header.kit == TRACING_KIT, ..options };
         let logs = Logs::default();
         let faults = Faults::new(&header.servers);
         View {
@@ -122,14 +126,18 @@ impl View {
             servers: Servers { logs, faults, states: BTreeMap::new() },
             clients: Clients::default(),
             shards: ShardChanges::default(),
+            names: BTreeMap::new(),
         }
     }
 
     /// Adds the next record.
     pub fn push(&mut self, record: Record) {
-        let record = self.stopwatch.convert(record);
+        let mut record = self.stopwatch.convert(record);
         if is_rule_declaration(&record) && self.awaited_record != Some(record.at) {
             return;
+        }
+        if let Some(KitEvent::Tracer { node, identity }) = KitEvent::decode(&record.event) {
+            self.names.insert(node, identity);
         }
         self.clients.add(&record.event);
         self.shards.add(&record);
@@ -137,6 +145,9 @@ impl View {
         let from = self.options.from.map_or(0, |from| self.stopwatch.since_start(from));
         if self.records.is_empty() && record.t_ns < from {
             return self.omit(&record);
+        }
+        if self.header.kit == TRACING_KIT {
+            record.t_ns /= NS_PER_LINE;
         }
         if self.records.len() >= limit && self.awaited_record.is_none() {
             self.left_out.1 += 1;

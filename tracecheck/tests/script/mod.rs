@@ -77,6 +77,29 @@ impl Script {
         self
     }
 
+    /// Adds records whose times are this many seconds later.
+    pub(crate) fn later(&mut self, seconds: u64, add: impl FnOnce(&mut Script)) {
+        let first = self.records.len();
+        add(self);
+        for record in &mut self.records[first..] {
+            record.t_ns += seconds * 1_000_000_000;
+        }
+    }
+
+    /// Returns a script in which the leader s1 is killed, without a record of it. Five seconds
+    /// later, s2 is the leader.
+    pub(crate) fn with_killed_leader(restarts: bool) -> Script {
+        let mut script = Script::with_leader();
+        script.later(5, |script| {
+            script.election(2, 3, 2);
+            if restarts {
+                script.new_incarnation(s(1)).set(1, |state| state.role = Role::Follower).start(1);
+                script.heartbeat(2, 3, 2);
+            }
+        });
+        script
+    }
+
     /// Marks this server as simulated by the test.
     pub(crate) fn scripted(mut self, number: u8) -> Script {
         self.header.scripted.push(Server(number));

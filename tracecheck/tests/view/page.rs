@@ -220,3 +220,32 @@ pub(crate) fn lost_messages_end_in_a_cross() {
         "the page has the wrong number of recorded losses"
     );
 }
+
+pub(crate) fn a_killed_leader_is_shown_as_down_until_it_restarts() {
+    let mut browser = Browser::start();
+    let cli = Cli::new();
+    browser.open(&page(&cli, &Script::with_killed_leader(true).on_real_clocks(), &[]));
+    let mut roles_at = |event: &str| {
+        browser.eval(&format!(
+            "choose(records.action.findLastIndex((_, i) => action(i) === '{event}'))"
+        ));
+        ["1", "2"].map(|row| browser.text(&format!("#beliefs tbody tr:nth-child({row}) td")))
+    };
+    assert_eq!(roles_at("CoordElected"), ["down", "leader"]);
+    assert_eq!(roles_at("ServerStart"), ["follower", "leader"]);
+}
+
+pub(crate) fn tracing_logs_have_named_lanes_and_arrows() {
+    let mut browser = Browser::start();
+    let cli = Cli::new();
+    let log = r#"{"TracerIdentity":"<b>","Tag":"Ask","VectorClock":{"<b>":1}}
+{"TracerIdentity":"server2","Tag":"Answer","VectorClock":{"<b>":1,"server2":1}}
+"#;
+    let path = cli.file("trace.log", log);
+    assert_eq!(cli.run(&["view", &path]).code, 0);
+    browser.open(&path.replace("trace.log", "trace.html"));
+    let titles = browser.eval("lanes.map((_, of) => laneTitle(of, lanesInSight()))");
+    assert_eq!(titles, serde_json::json!(["c1: <b>", "s2: server2"]));
+    let arrows = browser.eval("messages.map(({ sent, end }) => [phrase(sent), moment(end)])");
+    assert_eq!(arrows, serde_json::json!([["Ask", "at line 2"]]));
+}

@@ -8,7 +8,7 @@ use crate::output::{Output, print_error};
 use serde_json::json;
 use std::collections::BTreeSet;
 use tracecheck::linear::formats::{Causality, Format, Loaded, load, value};
-use tracecheck::linear::{Budget, Explanation, Operation, Verdict, check};
+use tracecheck::linear::{Budget, Explanation, History, Operation, Verdict, check};
 use tracecheck::schema::{KvCall, KvOutcome};
 
 #[derive(clap::Args)]
@@ -161,18 +161,37 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         (Verdict::Linearizable { .. }, None) if !loaded.history.has_success() => {
             (Status::Unknown, "no operation succeeded, so nothing could be tested".to_owned())
         }
-        (Verdict::Linearizable { operations, keys, by_zones }, None) => {
-            let noun = if keys == 1 { "key" } else { "keys" };
-            (
-                Status::Pass,
-                format!(
-                    "linearizable: {operations} operations on {keys} {noun}, {by_zones} decided by \
-                     zones"
-                ),
-            )
+        (Verdict::Linearizable { keys, by_zones, .. }, None) => {
+            describe_linearizable(&loaded.history, keys, by_zones)
         }
     };
     report
+}
+
+/// Returns the verdict on a history without a violation. A read without a result fits into any
+/// order, so it does not count as checked.
+fn describe_linearizable(history: &History, keys: usize, by_zones: usize) -> (Status, String) {
+    let mut unanswered = 0;
+    let mut has_observation = false;
+    for operation in (0..history.len()).filter_map(|index| history.get(index)) {
+        match operation.outcome {
+            KvOutcome::Value { .. } | KvOutcome::Swapped { .. } => has_observation = true,
+            _ => unanswered += usize::from(operation.call.is_get()),
+        }
+    }
+    if unanswered > 0 && !has_observation {
+        return (Status::Unknown, "no read has a result, so nothing could be tested".to_owned());
+    }
+
+    let operations = history.len() - unanswered;
+    let noun = if keys == 1 { "key" } else { "keys" };
+    let unchecked = match unanswered {
+        0 => String::new(),
+        1 => "; 1 read without a result was not checked".to_owned(),
+        count => format!("; {count} reads without a result were not checked"),
+    };
+    let checked = format!("{operations} operations on {keys} {noun}, {by_zones} decided by zones");
+    (Status::Pass, format!("linearizable: {checked}{unchecked}"))
 }
 
 /// Reports that a history is not linearizable before starting the search for an explanation, which

@@ -3,8 +3,11 @@
 use crate::Status;
 use crate::files::Files;
 use crate::output::{Output, print_error};
+use crate::trace::find_outages;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::columns::Table;
+use tracecheck::outages::Outage;
+use tracecheck::read::TRACING_KIT;
 use tracecheck::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
 use tracecheck::{ColumnOptions, Stopwatch, is_rule_declaration};
 
@@ -21,7 +24,7 @@ pub(crate) struct Args {
     #[arg(long, value_delimiter = ',', value_name = "TRACES",
           value_parser = ["strace", "ctrace", "etrace", "ltrace", "ktrace", "ntrace", "utrace"])]
     trace: Vec<String>,
-    /// Start at this time since the start of the run.
+    /// Start at this time since the start of the run, or at this line of a DistributedClocks log.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Stop at this time.
@@ -124,14 +127,23 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     };
     let table = Table::new(nodes, &options);
     let table = if args.node.is_empty() { table.with_clients_across() } else { table };
+    let table = if header.kit == TRACING_KIT { table.with_line_numbers() } else { table };
+    let outages = find_outages(&args.files);
     let mut text = String::new();
     table.head(&mut text);
     let mut stopwatch = Stopwatch::default();
     let mut status = Status::Pass;
     for next in files.in_causal_order() {
-        match next.map(|record| stopwatch.convert(record)) {
-            Ok(record) if filter.should_show(&record, &stopwatch) => table.row(&record, &mut text),
-            Ok(_) => {}
+        match next {
+            Ok(record) => {
+                let outage = outages.get(&record.at).map(Outage::record);
+                for record in std::iter::once(record).chain(outage) {
+                    let record = stopwatch.convert(record);
+                    if filter.should_show(&record, &stopwatch) {
+                        table.row(&record, &mut text);
+                    }
+                }
+            }
             Err((problem, error_status)) => {
                 print_error(&problem);
                 status = error_status;

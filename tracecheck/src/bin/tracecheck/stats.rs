@@ -8,7 +8,9 @@ use crate::output::{Output, print_error};
 use raftlab_table::{Column, LEFT, RIGHT};
 use serde_json::json;
 use tracecheck::Stopwatch;
-use tracecheck::schema::{Action, Node};
+use tracecheck::outages::Outages;
+use tracecheck::read::TRACING_KIT;
+use tracecheck::schema::{Action, Node, Trace};
 use tracecheck::stats::{Gap, Operations, Reign, Stats};
 
 #[derive(clap::Args)]
@@ -26,6 +28,16 @@ pub(crate) struct Args {
 
 /// The maximum number of leaders listed in a table. JSON output includes all of them.
 const MAX_LEADERS_SHOWN: usize = 12;
+
+const FAMILIES: [Trace; 7] = [
+    Trace::Strace,
+    Trace::Ctrace,
+    Trace::Etrace,
+    Trace::Ltrace,
+    Trace::Ktrace,
+    Trace::Ntrace,
+    Trace::Utrace,
+];
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
@@ -60,12 +72,20 @@ fn collect_stats(paths: &[String]) -> (Option<Stats>, Option<InputError>) {
     };
     let mut stats = Stats::new(header);
     let mut stopwatch = Stopwatch::default();
+    let mut outages = Outages::default();
     let mut input_error = None;
     for next in files.in_causal_order() {
         match next {
-            Ok(record) => stats.observe(&stopwatch.convert(record)),
+            Ok(record) => {
+                outages.observe(&record);
+                stats.observe(&stopwatch.convert(record));
+            }
             Err(error) => input_error = Some(error),
         }
+    }
+    for mut outage in outages.finish().into_values() {
+        outage.t_ns = stopwatch.convert(outage.record()).t_ns;
+        stats.add_outage(&outage);
     }
     for note in &files.notes {
         print_error(note);
@@ -97,6 +117,9 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
         header.servers.len()
     );
     out.paragraph("  ", &size)?;
+    if header.kit == TRACING_KIT {
+        out.paragraph("  ", "The log has no times, so each line counts as one second.")?;
+    }
     out.line("")?;
     let wins = stats.leaders.len();
     let count_of = |action: Action| stats.count_of(action);
@@ -117,7 +140,7 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
                 count_of(Action::SnapshotInstalled)
             ),
         ),
-        ("crashes", count_of(Action::Crash).to_string()),
+        ("crashes", stats.crashes().to_string()),
         ("no leader", format!("longest for {}", format_gap(stats.leaderless()))),
         ("no commit", format!("longest for {}", format_gap(stats.longest_commit_gap()))),
     ];
@@ -128,10 +151,17 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
     print_clients(stats, out)?;
     print_leaders(stats, out)?;
     print_messages(stats, out)?;
+    print_counts(stats, out)
+}
+
+/// Prints the number of events by node, by family and by name.
+fn print_counts(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let by_node: Vec<String> =
         stats.nodes.iter().map(|(node, count)| format!("{node} {count}")).collect();
     out.line("")?;
     out.paragraph("  by node    ", &by_node.join(", "))?;
+    let by_family = FAMILIES.map(|family| format!("{} {}", family.name(), stats.count_in(family)));
+    out.paragraph("  by family  ", &by_family.join(", "))?;
     let mut actions: Vec<_> = stats.actions.iter().collect();
     actions.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
     let by_action: Vec<String> =
@@ -144,7 +174,8 @@ fn print_clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let Operations { invoked, answered, failed, unknown } = stats.operations;
     let count_of = |action: Action| stats.count_of(action);
     let count = stats.nodes.keys().filter(|node| matches!(node, Node::Client(_))).count();
-    if count == 0 {
+    // In a DistributedClocks log, the clients' operations are not among the converted events.
+    if count == 0 || stats.header.kit == TRACING_KIT {
         return Ok(());
     }
     let clients = if count == 1 { "1 client".to_owned() } else { format!("{count} clients") };
@@ -221,12 +252,14 @@ fn as_json(stats: &Stats) -> serde_json::Value {
     });
     let Operations { invoked, answered, failed, unknown } = stats.operations;
     let nodes = stats.nodes.iter().map(|(node, count)| (node.to_string(), json!(count)));
+    let families = FAMILIES.map(|family| (family.name().to_owned(), json!(stats.count_in(family))));
     json!({
         "run": { "name": stats.header.run.name, "seed": stats.header.run.seed },
         "records": stats.records,
         "endNs": stats.end_ns,
         "ended": stats.ended,
         "events": stats.actions,
+        "families": serde_json::Map::from_iter(families),
         "nodes": nodes.collect::<serde_json::Map<_, _>>(),
         "highestTerm": stats.highest_term,
         "elections": { "attempts": stats.attempts, "wins": stats.leaders.len() },
@@ -238,7 +271,7 @@ fn as_json(stats: &Stats) -> serde_json::Value {
             "taken": stats.count_of(Action::SnapshotTaken),
             "installed": stats.count_of(Action::SnapshotInstalled),
         },
-        "crashes": stats.count_of(Action::Crash),
+        "crashes": stats.crashes(),
         "leaderless": gap_json(stats.leaderless()),
         "commitless": gap_json(stats.longest_commit_gap()),
         "operations": { "invoked": invoked, "answered": answered, "failed": failed, "unknown": unknown },

@@ -5,11 +5,14 @@ use crate::Status;
 use crate::files::{Files, InputError, input_error};
 use crate::input;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io::{BufRead, Cursor, Read};
+use std::path::Path;
 use tracecheck::cli::checker::Checker;
 use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
+use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::Reader;
-use tracecheck::schema::{Header, Record};
+use tracecheck::schema::{Header, Record, Stamp};
 use tracecheck::sequence::Sequencer;
 
 /// A single file, or the per-process files of one run.
@@ -88,13 +91,8 @@ impl<'a> Trace<'a> {
             return None;
         }
         match load(self.input().ok()?, None) {
-            Ok(loaded) if loaded.format == Format::Raftlab => None,
+            Ok(Loaded { format: Format::Raftlab | Format::Tracing, .. }) => None,
             Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => None,
-            Ok(Loaded { causality: Some(_), .. }) => {
-                let reason = "its lines are not in real-time order, so it cannot be drawn; use \
-                              `tracecheck linearizable` to judge it";
-                Some(Err((format!("{}: {reason}", self.name()), Status::Unreadable)))
-            }
             Ok(loaded) => Some(Ok(loaded)),
             Err(error) => Some(Err((format!("{}: {error}", self.name()), Status::Unreadable))),
         }
@@ -133,8 +131,22 @@ impl<'a> Trace<'a> {
         Ok(None)
     }
 
-    /// Like [`Trace::for_each_record`], but in causal order.
-    pub(crate) fn for_each_in_causal_order(
+    /// Like [`Trace::for_each_record`], but in causal order, and with a record for each outage.
+    pub(crate) fn for_each_with_outages(
+        &self,
+        mut on_record: impl FnMut(Record),
+    ) -> Result<Option<String>, InputError> {
+        let mut outages = Outages::default();
+        // The second pass reports any error, after the records that precede it.
+        let _ = self.for_each_in_causal_order(|record| outages.observe(&record));
+        let outages = outages.finish();
+        self.for_each_in_causal_order(|record| {
+            let outage = outages.get(&record.at).map(Outage::record);
+            std::iter::once(record).chain(outage).for_each(&mut on_record);
+        })
+    }
+
+    fn for_each_in_causal_order(
         &self,
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
@@ -151,4 +163,15 @@ impl<'a> Trace<'a> {
         sequencer.finish(|(), record| on_record(record));
         Ok(truncation)
     }
+}
+
+/// Reads a run for its outages. Finds none in a pipe, which cannot be read a second time.
+pub(crate) fn find_outages(paths: &[String]) -> BTreeMap<Stamp, Outage> {
+    let mut outages = Outages::default();
+    if paths.iter().all(|path| path != "-" && Path::new(path).is_file())
+        && let Ok((_, mut files)) = Files::of_run(paths)
+    {
+        files.in_causal_order().flatten().for_each(|record| outages.observe(&record));
+    }
+    outages.finish()
 }

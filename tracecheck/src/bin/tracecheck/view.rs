@@ -30,7 +30,7 @@ pub(crate) struct Args {
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of a history. Useful when a run has too many
+    /// Start at this time in seconds, or at this line of another tool's file. Useful when a run has too many
     /// events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
@@ -119,7 +119,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
         }
     }
     let mut view = View::new(&header, verdicts.clone(), violations, options);
-    trace.for_each_in_causal_order(|record| view.push(record))?;
+    trace.for_each_with_outages(|record| view.push(record))?;
     Ok((view.page(&name_of_run(&args.files), truncation.as_deref()), verdicts, truncation))
 }
 
@@ -175,7 +175,7 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
         BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
     let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
-    let read_result = trace.for_each_in_causal_order(|record| {
+    let read_result = trace.for_each_with_outages(|record| {
         if tracecheck::is_rule_declaration(&record) {
             return;
         }
@@ -200,7 +200,7 @@ fn export_spans(
     target: &Path,
     out: &mut Output,
 ) -> anyhow::Result<Status> {
-    let read_result = trace.for_each_in_causal_order(|record| spans.record(&record));
+    let read_result = trace.for_each_with_outages(|record| spans.record(&record));
     let (message, count) = spans.finish();
     fs::write(target, message).with_context(|| write_error_message(target))?;
     let display_path = target.display();

@@ -14,6 +14,7 @@ mod tracing;
 pub use tracing::Causality;
 
 use super::{History, HistoryError};
+use crate::other_formats;
 use crate::read::{MAX_LINE_BYTES, ReadError, Reader};
 use crate::text::{NOT_TEXT, Text};
 use edn::{EdnError, Parser};
@@ -163,7 +164,10 @@ type EventSink<'a> = &'a mut dyn FnMut(u64, Event) -> Result<(), LoadError>;
 ///
 /// Returns an error if the file is not text, is not in that format, contains no operations, or is
 /// inconsistent.
-pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
+pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
+    if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
+        return Err(ReadError::unsupported(reason).into());
+    }
     let mut input = Text::new(input);
     let (skipped, first) = first_line(&mut input)?;
     let guess_format = || Format::guess(&String::from_utf8_lossy(&first));
@@ -180,19 +184,27 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         LoadError::new(1 + valid.iter().filter(|byte| **byte == b'\n').count() as u64, NOT_TEXT)
     })?;
-    let format = format.or_else(|| Format::guess(&text)).ok_or(LoadError::NoFormat(skipped + 1))?;
+    // A history may have any fields, so it is only taken for another file if it cannot be read.
+    load_text(&text, format, skipped).map_err(|error| {
+        other_formats::output(&text).map_or(error, |reason| ReadError::unsupported(reason).into())
+    })
+}
+
+/// Reads a history in a third-party format. `skipped` is the number of blank lines at the start.
+fn load_text(text: &str, format: Option<Format>, skipped: u64) -> Result<Loaded, LoadError> {
+    let format = format.or_else(|| Format::guess(text)).ok_or(LoadError::NoFormat(skipped + 1))?;
     let mut causality = None;
     let mut names = BTreeMap::new();
     let mut is_sorted = false;
     let (history, cut) = if format == Format::Tracing {
-        let (history, order, cut) = tracing::read(&text)?;
+        let (history, order, cut) = tracing::read(text)?;
         causality = Some(order);
         (history, cut)
     } else {
         let (processes, cut, sorted) = Processes::read(|on_event| match format {
-            Format::Json => maps::read_json(&text, on_event),
-            Format::Jepsen => jepsen::read_events(&text, on_event),
-            _ => maps::read_edn(&text, on_event),
+            Format::Json => maps::read_json(text, on_event),
+            Format::Jepsen => jepsen::read_events(text, on_event),
+            _ => maps::read_edn(text, on_event),
         })?;
         (names, is_sorted) = (processes.names, sorted);
         (processes.history, cut)

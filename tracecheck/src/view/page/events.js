@@ -116,7 +116,7 @@ function drawHeaders(places) {
     const { x, width, sharers } = place, now = belief(of, sight.cursor), left = Math.max(AXIS, x - 8);
     pen.font = `700 14px ${FONT}`;
     pen.fillStyle = colours.text;
-    pen.fillText(sharers > 1 ? `${sharers} clients` : laneTitle(of, places), left, 13);
+    pen.fillText(sharers > 1 ? `${sharers} clients` : laneTitle(of, places), left, 13, Math.max(24, width - 10));
     if (!now || !hasBegun(of, sight.cursor)) continue;
     const down = faultAt(of, "down", sight.cursor);
     const long = down ? "down" : `${ROLES[now.role]} t${now.term}`;

@@ -188,7 +188,8 @@ function causedBy(client) {
  * and whether it arrived. */
 const messages = [];
 for (let i = 0; i < count; i++) {
-  if (isReceive(i) && cause[i] >= 0) messages.push({ sent: cause[i], end: i, to: node[i], came: true });
+  // In a DistributedClocks log, any event can receive a token.
+  if ((isReceive(i) || data.lines) && cause[i] >= 0) messages.push({ sent: cause[i], end: i, to: node[i], came: true });
 }
 for (const [sent, lost, to] of data.gone) {
   if (to !== null) messages.push({ sent, end: lost ?? -1, to, came: false });

@@ -54,7 +54,8 @@ function drawGroups(places) {
 /** Returns the name above a lane. The first visible server of a group also shows the group. */
 function laneTitle(of, places) {
   const group = groups.find((one) => one.lanes.find((other) => places.has(other)) === of);
-  return group ? `${group.name}: ${lanes[of]}` : lanes[of];
+  const name = data.names[lanes[of]];
+  return group ? `${group.name}: ${lanes[of]}` : name ? `${lanes[of]}: ${name}` : lanes[of];
 }
 
 function highlight(shard) {

@@ -1,0 +1,148 @@
+//! Converts a whole log to a header and records, whose causes yield the order of the clocks.
+
+use super::nodes::Nodes;
+use super::{Entry, Moment, NS_PER_LINE, TRACING_KIT, events, sort};
+use std::collections::BTreeMap;
+use tracecheck_schema::{
+    Durability, Event, Fields, Header, KitEvent, Node, Record, RunId, SCHEMA, Stamp,
+};
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// The tags that the library itself records.
+const CREATE_TRACE: &str = "CreateTrace";
+const GENERATE_TOKEN: &str = "GenerateTokenTrace";
+const RECEIVE_TOKEN: &str = "ReceiveTokenTrace";
+
+/// Records in causal order, each with its line.
+type Records = Vec<(u64, Record)>;
+
+/// Returns the trace for a log. If the log `is_cut`, the trace has no RunEnd.
+pub(crate) fn convert(
+    mut entries: Vec<Entry>,
+    is_cut: bool,
+) -> Result<(Header, Records), &'static str> {
+    let last_line = entries.last().map_or(1, |entry| entry.line);
+    sort(&mut entries);
+    let nodes = Nodes::new(&entries)?;
+    let header = header(&entries, &nodes);
+
+    let mut builder = Builder::default();
+    let mut tracers: Vec<_> = nodes.by_tracer.iter().collect();
+    tracers.sort_by_key(|(_, node)| **node);
+    for (identity, &node) in tracers {
+        let event = KitEvent::Tracer { node, identity: identity.clone() }.encode();
+        builder.push(1, Node::Run, event, None);
+    }
+
+    for (entry, event) in entries.iter().zip(events::convert(&entries, &nodes)) {
+        // It has no fields, and would precede the start of every node.
+        if entry.tag != CREATE_TRACE {
+            builder.add(entry, nodes.of(entry), event);
+        }
+    }
+
+    if !is_cut {
+        // A tracing server can be stopped at any time, so no event is owed.
+        let event = Event::RunEnd { records: builder.records.len() as u64, completed: false };
+        builder.push(last_line, Node::Run, event, None);
+    }
+    Ok((header, builder.records))
+}
+
+fn header(entries: &[Entry], nodes: &Nodes) -> Header {
+    // Each log numbers its nodes and records independently, so two must not pass for one run.
+    let mut hash = Xxh3Default::new();
+    for Entry { trace, tag, moment, .. } in entries {
+        hash.update(format!("{} {trace} {tag}\n", moment.tracer).as_bytes());
+    }
+    Header {
+        schema: SCHEMA,
+        run: RunId { name: "DistributedClocks log".to_owned(), seed: hash.digest() >> 32 },
+        kit: TRACING_KIT.to_owned(),
+        servers: nodes.all_servers(),
+        voters: nodes.all_servers(),
+        scripted: Vec::new(),
+        durability: Durability::Assumed,
+    }
+}
+
+/// An entry's clock, and the stamp of its record.
+type Converted<'a> = (&'a Moment, Stamp);
+
+#[derive(Default)]
+struct Builder<'a> {
+    records: Records,
+    /// Each node's last record.
+    last: BTreeMap<Node, Stamp>,
+    /// The number of times that each server has started.
+    starts: BTreeMap<Node, u32>,
+    /// Each tracer's entries since its clock last started, in the order of their own counters.
+    tracers: BTreeMap<&'a str, Vec<Converted<'a>>>,
+    /// The entry that generated each token.
+    tokens: BTreeMap<String, Converted<'a>>,
+}
+
+impl<'a> Builder<'a> {
+    fn add(&mut self, entry: &'a Entry, node: Node, event: Event) {
+        let moment = &entry.moment;
+        let own = self.tracers.entry(&moment.tracer).or_default();
+        if own.last().is_some_and(|(last, _)| last.own_counter() > moment.own_counter()) {
+            own.clear();
+        }
+
+        // A token identifies its sender even if the sender's clock has started again.
+        let token = entry.text("Token");
+        let sender = token.as_ref().filter(|_| entry.tag == RECEIVE_TOKEN);
+        let mut causes = match sender.and_then(|token| self.tokens.get(token)) {
+            Some(sender) => vec![*sender],
+            None => self.causes(moment),
+        };
+
+        // A record has one cause. There are more only if receipts were removed from the log.
+        let cause = causes.pop().map(|(_, at)| at);
+        for (_, at) in causes {
+            let name = RECEIVE_TOKEN.to_owned();
+            let receipt = Event::Logged { name, fields: Fields::new(), span: None };
+            self.push(entry.line, node, receipt, Some(at));
+        }
+
+        let at = self.push(entry.line, node, event, cause);
+        self.tracers.entry(&moment.tracer).or_default().push((moment, at));
+        self.tokens.extend(token.filter(|_| entry.tag == GENERATE_TOKEN).zip(Some((moment, at))));
+    }
+
+    /// Returns the latest entries of other tracers that this clock covers, except for those that
+    /// the tracer's previous entry, or another one of them, already covers.
+    fn causes(&self, moment: &Moment) -> Vec<Converted<'a>> {
+        let previous = self.tracers.get(moment.tracer.as_str()).and_then(|own| own.last());
+        let mut causes: Vec<Converted<'a>> = Vec::new();
+        for (tracer, count) in moment.clock.iter().filter(|(name, _)| **name != moment.tracer) {
+            let Some(entries) = self.tracers.get(tracer.as_str()) else { continue };
+            let covered = entries.partition_point(|(other, _)| other.own_counter() <= *count);
+            let Some(&(latest, at)) = entries[..covered].last() else { continue };
+            if !previous.into_iter().chain(&causes).any(|(other, _)| latest.happened_before(other))
+            {
+                causes.retain(|(other, _)| !other.happened_before(latest));
+                causes.push((latest, at));
+            }
+        }
+        causes
+    }
+
+    fn push(&mut self, line: u64, node: Node, event: Event, cause: Option<Stamp>) -> Stamp {
+        let last = self.last.entry(node).or_insert(Stamp { node, inc: 1, seq: 0 });
+        if matches!(event, Event::ServerStart { .. }) {
+            let starts = self.starts.entry(node).or_default();
+            *starts += 1;
+            if *starts > 1 {
+                *last = Stamp { node, inc: *starts, seq: 0 };
+            }
+        }
+        last.seq += 1;
+
+        let t_ns = line.saturating_mul(NS_PER_LINE);
+        let record = Record { at: *last, t_ns, event, state: None, cause, clock: None };
+        self.records.push((line, record));
+        *last
+    }
+}
