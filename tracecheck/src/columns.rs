@@ -38,8 +38,20 @@ const MIN_COLUMN_WIDTH: usize = 8;
 
 /// Formats records as columns of text, in the given order.
 pub fn columns(records: &[&Record], options: &ColumnOptions) -> String {
+    render(records, options, Margin::Seconds)
+}
+
+/// What the first column shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Margin {
+    Seconds,
+    /// The lines of a DistributedClocks log, which has no times.
+    Lines,
+}
+
+pub(crate) fn render(records: &[&Record], options: &ColumnOptions, margin: Margin) -> String {
     let nodes = options.nodes.clone().unwrap_or_else(|| nodes_of(records));
-    let table = Table::new(nodes, options);
+    let table = Table { margin, ..Table::new(nodes, options) };
     let mut out = String::new();
     if !table.nodes.is_empty() {
         table.head(&mut out);
@@ -70,8 +82,7 @@ pub struct Table<'a> {
     cell: usize,
     /// Whether events from clients that have no column are shown as full-width rows.
     clients: bool,
-    /// Whether times are shown as line numbers.
-    lines: bool,
+    margin: Margin,
 }
 
 impl<'a> Table<'a> {
@@ -83,7 +94,7 @@ impl<'a> Table<'a> {
             cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60),
             nodes,
             clients: false,
-            lines: false,
+            margin: Margin::Seconds,
         }
     }
 
@@ -96,13 +107,13 @@ impl<'a> Table<'a> {
 
     /// Shows the line of each record of a DistributedClocks log, which has no times.
     pub fn with_line_numbers(mut self) -> Table<'a> {
-        self.lines = true;
+        self.margin = Margin::Lines;
         self
     }
 
     /// Appends the header line.
     pub fn head(&self, out: &mut String) {
-        let unit = if self.lines { "line" } else { "seconds" };
+        let unit = if self.margin == Margin::Lines { "line" } else { "seconds" };
         let mut line = format!("{unit:>w$} ", w = MARGIN - 1);
         for (index, node) in self.nodes.iter().enumerate() {
             line.push_str(&self.paint(index, &format!("{:<w$}", node.to_string(), w = self.cell)));
@@ -115,7 +126,7 @@ impl<'a> Table<'a> {
     pub fn row(&self, record: &Record, out: &mut String) {
         let note = self.options.notes.get(&record.at);
         let marker = if note.is_some() { '>' } else { ' ' };
-        let time = if self.lines {
+        let time = if self.margin == Margin::Lines {
             (record.t_ns / NS_PER_LINE).to_string()
         } else {
             format_seconds(record.t_ns)

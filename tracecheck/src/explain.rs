@@ -2,7 +2,7 @@
 //! witnesses in columns.
 
 use crate::Violation;
-use crate::columns::{ColumnOptions, columns, wrap};
+use crate::columns::{ColumnOptions, Margin, render, wrap};
 use owo_colors::OwoColorize;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};
@@ -22,6 +22,15 @@ pub fn explain_violation_with<'a>(
     v: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
     options: &ColumnOptions,
+) -> String {
+    explain_with_margin(v, records, options, Margin::Seconds)
+}
+
+pub(crate) fn explain_with_margin<'a>(
+    v: &Violation,
+    records: impl Fn(Stamp) -> Option<&'a Record>,
+    options: &ColumnOptions,
+    margin: Margin,
 ) -> String {
     let mut out = String::new();
     let mut push_paragraph = |head: &str, text: &str| {
@@ -49,10 +58,8 @@ pub fn explain_violation_with<'a>(
         let annotated_witnesses = v.witnesses.iter().filter(|witness| !witness.note.is_empty());
         let notes = annotated_witnesses.map(|witness| (witness.at, witness.note.clone())).collect();
         out.push('\n');
-        out.push_str(&columns(
-            &witnesses,
-            &ColumnOptions { nodes: None, notes, ..options.clone() },
-        ));
+        let options = ColumnOptions { nodes: None, notes, ..options.clone() };
+        out.push_str(&render(&witnesses, &options, margin));
     }
     for witness in v.witnesses.iter().filter(|witness| records(witness.at).is_none()) {
         let _ = writeln!(out, "  {}: {}", witness.at, witness.note);

@@ -154,6 +154,14 @@ fn requests_are_judged_by_their_order_alone() {
 }
 
 #[test]
+fn a_recorder_may_log_its_own_events_before_a_start() {
+    let own = Event::Logged { name: "parsed flags".to_owned(), fields: [].into(), span: None };
+    let logged = foreign(Script::of(3).emit(s(1), own.clone()).emit(s(1), own));
+    assert_eq!(judge(&logged.clone().start(1).end().text()).overall(), Overall::Pass);
+    assert_eq!(failed(&logged.clone().timeout(1).end().text()), ["S1"]);
+}
+
+#[test]
 fn readiness_is_required_only_if_the_header_promises_it() {
     let mut joined = foreign(&Script::with_leader());
     joined.each(1..=3, |run, server| run.joining(server).joined(server));

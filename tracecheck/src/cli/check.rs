@@ -6,10 +6,13 @@ use super::input;
 use super::output::{Output, print_error};
 use super::verdict_table::{self, describe_coverage};
 use super::{Color, Status};
+use crate::columns::Margin;
+use crate::explain::explain_with_margin;
+use crate::read::TRACING_KIT;
 use crate::schema::{Header, Record, Stamp};
 use crate::{
     ColumnOptions, LocatedViolation, Overall, RuleInfo, Stopwatch, Verdict, Verdicts, Violation,
-    describe_faults, explain_violation_with,
+    describe_faults,
 };
 use clap::Parser;
 use serde_json::json;
@@ -243,6 +246,12 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         servers.len(),
         judgement.records
     ))?;
+    let is_tracing_log = judgement.header.kit == TRACING_KIT;
+    if is_tracing_log {
+        out.line("  To check the results of its clients, run `tracecheck linearizable` on it.")?;
+    }
+
+    let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
     for violation in judgement.verdicts.failed() {
         let location = judgement.location(violation).map(|location| report.file_and_line(location));
         let location =
@@ -251,7 +260,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         let options =
             ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
         let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
-        out.text(&explain_violation_with(violation, lookup, &options))?;
+        out.text(&explain_with_margin(violation, lookup, &options, margin))?;
         if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
             out.paragraph("  faults:   ", &faults)?;
         }

@@ -6,7 +6,7 @@ mod types;
 
 use serde_json::{Map, Value, json};
 use std::fmt::Write;
-use tracecheck_schema::{Action, Trace};
+use tracecheck_schema::{Action, KitEvent, KitEventKind, Trace};
 use types::TYPES;
 
 pub use types::Type;
@@ -150,7 +150,7 @@ pub fn json_schema() -> Value {
 }
 
 /// Returns a table of the book in Markdown: `header`, `record`, `state`, `families`, `fields`,
-/// `types`, or the events of a family such as `etrace`.
+/// `types`, `additions`, or the events of a family such as `etrace`.
 pub fn table(name: &str) -> Option<String> {
     let (titles, rows): (_, Vec<[String; 3]>) = match name {
         "header" => (["field", "type", "meaning"], field_rows(&Field::from_table(fields::HEADER))),
@@ -159,6 +159,9 @@ pub fn table(name: &str) -> Option<String> {
         "fields" => (["field", "type", "meaning"], body_field_rows()),
         "families" => {
             (["family", "contents", "events"], Trace::ALL.iter().map(family_row).collect())
+        }
+        "additions" => {
+            (["name", "meaning", "fields"], KitEvent::KINDS.iter().map(addition_row).collect())
         }
         "types" => (["type", "description", "example"], TYPES.iter().map(type_row).collect()),
         _ => {
@@ -198,6 +201,13 @@ fn body_field_rows() -> Vec<[String; 3]> {
 fn family_row(family: &Trace) -> [String; 3] {
     let count = Action::ALL.iter().filter(|action| action.trace() == *family).count();
     [format!("`{}`", family.name()), family.contents().to_owned(), count.to_string()]
+}
+
+fn addition_row(kind: &KitEventKind) -> [String; 3] {
+    let suffix = if kind.is_field { " (a field)" } else { "" };
+    let fields = kind.fields.iter().map(|(name, meaning)| format!("`{name}`: {meaning}"));
+    let fields: Vec<String> = fields.collect();
+    [format!("`{}`{suffix}", kind.name), kind.description.to_owned(), fields.join("; ")]
 }
 
 fn type_row(known: &Type) -> [String; 3] {

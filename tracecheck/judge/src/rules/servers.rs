@@ -15,22 +15,40 @@ ServerStart also contains the state that the server read from disk, which other 
 A common bug is work that happens before the start, for example in a task that is spawned too early.",
     example: include_str!("examples/S1.jsonl"),
     wants: Wants::Everything,
-    make: || Box::new(ServerStarts),
+    make: || Box::new(ServerStarts::default()),
 };
 
-struct ServerStarts;
+#[derive(Default)]
+struct ServerStarts {
+    /// Whether the incarnation has only recorded events that no rule of Raft reads.
+    is_starting: PerServer<bool>,
+}
+
+impl ServerStarts {
+    /// Whether this record begins an incarnation. Another recorder may log its own events first.
+    fn opens(&mut self, cx: &Context, record: &Record) -> bool {
+        let Some(server) = record.server().filter(|_| !cx.coverage.is_kit) else {
+            return cx.now.opens;
+        };
+        let is_starting = self.is_starting.get_mut(server);
+        let opens = cx.now.opens || *is_starting;
+        *is_starting = opens && record.event.action() == Action::Logged;
+        opens && !*is_starting
+    }
+}
 
 impl Rule for ServerStarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let started = matches!(record.event, Event::ServerStart { .. });
-        if started == cx.now.opens && !started {
+        let opens = self.opens(cx, record);
+        if !started && !opens {
             return;
         }
 
         let Some(server) = cx.judged(record) else { return };
         let inc = record.at.inc;
 
-        if started && cx.now.opens {
+        if started && opens {
             tally.met();
         } else if started {
             let failure = Failure::new(
@@ -38,7 +56,7 @@ impl Rule for ServerStarts {
                 format!("{server} should start once per incarnation; a restart begins a new one."),
             );
             tally.fail(failure.shown_by(record.at, "the second start"));
-        } else if record.at.seq > 1 {
+        } else if cx.now.opens && record.at.seq > 1 {
             tally.unknown(|| {
                 format!("the first records of incarnation {inc} of {server} are missing")
             });
