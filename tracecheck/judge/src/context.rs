@@ -15,7 +15,7 @@ mod server;
 pub mod shards;
 
 pub use clients::op_of;
-pub(crate) use clients::{Clients, Invocation, LastOperation, is_client};
+pub(crate) use clients::{Clients, LastOperation, is_client};
 pub(crate) use commits::Commit;
 pub(crate) use links::{MAX_SENT_PER_LINK, Request, RequestLookup};
 pub(crate) use log::{EntryLookup, Log, Slot};
@@ -76,6 +76,8 @@ pub(crate) struct Context {
     pub(crate) causes_may_follow: bool,
     /// Whether processes may have been killed before they wrote their last records.
     pub(crate) lost_tails: bool,
+    /// Whether any record so far is [from a real cluster](is_from_real_cluster).
+    pub(crate) is_real: bool,
     /// The number of records so far, excluding RunEnd.
     pub(crate) records: u64,
     pub(crate) run_end: Option<RunEnd>,
@@ -116,6 +118,7 @@ impl Context {
             real_disks: header.durability == Durability::Real,
             causes_may_follow: false,
             lost_tails: false,
+            is_real: false,
             records: 0,
             run_end: None,
             commits: Commits::default(),
@@ -140,7 +143,11 @@ impl Context {
     /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which
     /// case only T1 judges it.
     pub(crate) fn observe(&mut self, record: &Record) -> bool {
+        self.is_real |= is_from_real_cluster(record);
         self.now = self.order.admit(record.at, record.cause);
+        if self.now.missing.is_some() && self.is_from_untraced_client(record) {
+            self.now.missing = None;
+        }
         match record.event {
             Event::RunEnd { records, completed } => {
                 self.run_end = Some(RunEnd { at: record.at, records, completed });
@@ -155,7 +162,7 @@ impl Context {
             return false;
         }
 
-        self.clients.observe(record);
+        self.clients.observe(record, self.is_real);
         self.shards.observe(record);
         if let Event::GroupFormed { group, servers } = &record.event {
             self.inactive_clusters.get_or_insert_with(*group, || InactiveCluster::new(servers));
@@ -347,6 +354,16 @@ impl Context {
             let log = &self.replicas.get_mut(server).written.log;
             self.members.update_from_log(server, log, now.position);
         }
+    }
+
+    /// Whether the node is a client that writes no trace, which a real cluster allows.
+    pub(crate) fn is_untraced_client(&self, node: Node) -> bool {
+        self.is_real && matches!(node, Node::Client(_)) && self.order.last(node).is_none()
+    }
+
+    /// Whether the record is the arrival of a request whose cause cannot be in the trace.
+    pub(crate) fn is_from_untraced_client(&self, record: &Record) -> bool {
+        matches!(record.event, Event::KvRecv { from, .. } if self.is_untraced_client(from))
     }
 
     /// Whether the rules apply to this server. They do not apply to servers simulated by the test.

@@ -22,6 +22,7 @@ mod id;
 mod line;
 mod message;
 mod record;
+mod store;
 pub mod text;
 
 pub use digest::state_digest;

@@ -25,12 +25,13 @@ pub struct Header {
     pub durability: Durability,
 }
 
-/// Identifies a run: the test and its seed, or the cluster and its start time.
+/// Identifies a run: the test and its seed, or the cluster's name and ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId {
     /// The name of the test or cluster.
     pub name: String,
-    /// The seed. For a real cluster, its start time in nanoseconds since 1970.
+    /// The seed. For a real cluster, a number that distinguishes it from others with the same name,
+    /// such as its start time; 0 if there is none.
     pub seed: u64,
 }
 

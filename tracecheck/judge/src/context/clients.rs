@@ -1,7 +1,7 @@
 //! The operations invoked on clients, and the log entries that contain them.
 
 use raftlab_types::sorted::SortedMap;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use tracecheck_schema::{Event, Index, KvCall, Node, Op, Record, Stamp};
 
 /// An Invoke record.
@@ -28,10 +28,14 @@ pub(crate) struct Clients {
     last_operations: SortedMap<u32, LastOperation>,
     /// The index and digest of the entries executed for each operation.
     entries: FxHashMap<Op, Vec<(Index, u64)>>,
+    /// The keys that a real store has changed for programs without a session.
+    opaque_keys: FxHashSet<String>,
 }
 
 impl Clients {
-    pub(super) fn observe(&mut self, record: &Record) {
+    /// The store's own events count only if the run `is_real`, because simulated code can log
+    /// anything.
+    pub(super) fn observe(&mut self, record: &Record, is_real: bool) {
         match &record.event {
             Event::Invoke { op, call } if is_client(record.at.node, *op) => {
                 self.last_operations.insert(
@@ -49,14 +53,27 @@ impl Clients {
                     last_op.returned.get_or_insert(record.at);
                 }
             }
-            Event::Executed { index, operation, op, .. } => {
-                let entries = self.entries.entry(*op).or_default();
-                if !entries.contains(&(*index, *operation)) {
-                    entries.push((*index, *operation));
+            Event::Executed { index, operation, op, .. } => self.add_entry(*op, *index, *operation),
+            Event::Logged { .. } if is_real => {
+                if let Some((op, index, operation)) = record.event.as_write_executed() {
+                    self.add_entry(op, index, operation);
                 }
+                self.opaque_keys.extend(record.event.as_key_changed().map(str::to_owned));
             }
             _ => {}
         }
+    }
+
+    fn add_entry(&mut self, op: Op, index: Index, operation: u64) {
+        let entries = self.entries.entry(op).or_default();
+        if !entries.contains(&(index, operation)) {
+            entries.push((index, operation));
+        }
+    }
+
+    /// Whether the key has had a value that the trace does not show.
+    pub(crate) fn is_opaque(&self, key: &str) -> bool {
+        self.opaque_keys.contains(key)
     }
 
     /// Returns the first Invoke of an operation.

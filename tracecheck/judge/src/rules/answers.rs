@@ -1,10 +1,10 @@
 //! When a server may respond to a client, or confirm a read (K4).
 
 use super::reads::{Reads, Unmet, UnsafeRead};
-use crate::context::{Context, Invocation};
+use crate::context::Context;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
-use tracecheck_schema::{Action, Event, Index, KvOutcome, Op, Record, Server, Stamp};
+use tracecheck_schema::{Action, Event, Index, KvOutcome, Node, Op, Record, Server, Stamp};
 
 pub(crate) const K4: RuleInfo = RuleInfo {
     id: "K4",
@@ -30,6 +30,8 @@ error as success.",
         Action::Recv,
         Action::CoordCommit,
         Action::ReadPoint,
+        Action::GetRecvd,
+        Action::GetFwdRecvd,
         Action::PutResult,
         Action::GetResult,
     ]),
@@ -41,6 +43,9 @@ struct SafeResponses {
     reads: Reads,
     /// The responses to gets. This map is never iterated.
     get_responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+    /// The first arrival at each server of each get whose client writes no trace. It takes the
+    /// place of the Invoke. This map is never iterated.
+    arrivals: FxHashMap<(Server, Op), Stamp>,
     /// Whether any disk already held a log when this trace started. The trace does not show which
     /// of its entries were committed.
     has_preexisting_logs: bool,
@@ -133,14 +138,14 @@ impl SafeResponses {
         &mut self,
         cx: &Context,
         response: &Response<'_>,
-        invocation: &Invocation,
+        invoked_at: Stamp,
         tally: &mut Tally,
     ) {
         let is_safe = self.is_relayed(cx, response) || response.is_committed(cx);
         let failure = if is_safe {
             None
         } else {
-            self.reads.judge(cx, response.server, invocation.at, response.at)
+            self.reads.judge(cx, response.server, invoked_at, response.at)
         };
 
         match failure {
@@ -189,6 +194,12 @@ impl Rule for SafeResponses {
         let (op, outcome, is_get) = match &record.event {
             Event::PutResult { op, outcome } => (*op, outcome, false),
             Event::GetResult { op, outcome } => (*op, outcome, true),
+            Event::GetRecvd { op } | Event::GetFwdRecvd { op, .. } => {
+                if cx.is_untraced_client(Node::Client(op.client_id)) {
+                    self.arrivals.entry((server, *op)).or_insert(at);
+                }
+                return;
+            }
             Event::Restored { .. } => {
                 self.has_preexisting_logs |= at.inc == 1;
                 return;
@@ -208,7 +219,9 @@ impl Rule for SafeResponses {
         } else if !is_get {
             self.judge_put(cx, &response, tally);
         } else if let Some(invocation) = cx.clients.invocation(op) {
-            self.judge_get(cx, &response, invocation, tally);
+            self.judge_get(cx, &response, invocation.at, tally);
+        } else if let Some(&arrival) = self.arrivals.get(&(server, op)) {
+            self.judge_get(cx, &response, arrival, tally);
         } else {
             tally.unknown(|| format!("the trace does not show when {op} was invoked"));
         }

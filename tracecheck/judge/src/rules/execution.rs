@@ -333,6 +333,7 @@ impl Executions {
 
         let entry = self.replay.entry(index);
         let failure = failure.or_else(|| execution.check_same_operation(entry?));
+        let entry = entry.filter(|_| !cx.clients.is_opaque(execution.call.key()));
         let failure = failure.or_else(|| execution.check_result(entry?, &self.replay));
         report(
             cx,
@@ -359,6 +360,7 @@ impl Executions {
 
         // Without execution records, there is nothing to compare against.
         if !self.has_service
+            || cx.clients.is_opaque(call.key())
             || self.replay.ever_had_value(call.key(), value)
             || !self.replay.catch_up_to(cx, last_executed)
         {

@@ -1,6 +1,6 @@
 //! Compares what a server records about requests with the messages on the network (K3).
 
-use crate::context::{Context, PerServer, is_from_real_cluster, op_of};
+use crate::context::{Context, PerServer, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
@@ -214,7 +214,7 @@ fn is_own_operation(server: Server, op: Op) -> bool {
 impl RequestHandling {
     /// Processes a server's record. Returns whether the rule applies to it, and the violation, if
     /// any.
-    fn judge_step(&mut self, step: &Step<'_>) -> (bool, Option<Failure>) {
+    fn judge_step(&mut self, cx: &Context, step: &Step<'_>) -> (bool, Option<Failure>) {
         let Step { server, op, record, .. } = *step;
         let incarnation = self.servers.get_mut(server);
         if incarnation.number != record.at.inc {
@@ -231,7 +231,7 @@ impl RequestHandling {
             }
             Event::PutRecvd { .. } | Event::GetRecvd { .. } => {
                 let client = Node::Client(op.client_id);
-                if is_from_real_cluster(step.record) && is_own_operation(server, op) {
+                if cx.is_real && is_own_operation(server, op) {
                     state.requests(client).arrived += 1;
                 }
                 step.check_arrival(state, client)
@@ -348,7 +348,7 @@ impl Rule for RequestHandling {
         let action = record.event.action().name();
 
         let (is_applicable, mut problem) =
-            self.judge_step(&Step { server, op, action, name, record });
+            self.judge_step(cx, &Step { server, op, action, name, record });
 
         let is_misnamed =
             named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);

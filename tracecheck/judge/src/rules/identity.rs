@@ -1,6 +1,6 @@
 //! An operation keeps its number (K7).
 
-use crate::context::{Context, LastOperation, is_client, is_from_real_cluster, op_of};
+use crate::context::{Context, LastOperation, is_client, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use std::fmt::Display;
@@ -150,8 +150,7 @@ fn judge_reference(
     let Some(invocation) = cx.clients.invocation(op) else {
         // A scripted peer can refer to any operation, and other servers will pass it on. Programs
         // that use a real cluster are not required to write a trace.
-        let is_untraced =
-            is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
+        let is_untraced = cx.is_real && cx.clients.last_operation(op.client_id).is_none();
         if cx.has_scripted_server() || is_untraced {
             return;
         }

@@ -102,7 +102,8 @@ pub(crate) const T2: RuleInfo = RuleInfo {
 A record of a received message names its cause: the sender's last record before the message was sent. These
 references and the order of each node's own records define \"happened before\". If a cause is not in the trace, it
 is unknown what preceded the receive, and rules about quorums cannot be judged.
-If the sender was killed, its last records may never have been written. In that case, the verdict is unknown.",
+If the sender was killed, its last records may never have been written. In that case, the verdict is unknown.
+The clients of a real cluster need not write a trace, so their requests need no cause.",
     example: include_str!("examples/T2.jsonl"),
     wants: Wants::Everything,
     make: || Box::new(Causes::default()),
@@ -127,6 +128,7 @@ impl Causes {
 impl Rule for Causes {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         match (record.cause, cx.now.missing) {
+            _ if cx.is_from_untraced_client(record) => {}
             (_, Some(cause)) if cx.causes_may_follow || cx.was_killed(cause) => {
                 self.missing.push((record.at, cause));
             }

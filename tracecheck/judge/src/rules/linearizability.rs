@@ -7,7 +7,7 @@ use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_or;
 use raftlab_types::sorted::sort_short;
 use rustc_hash::FxHashSet;
-use tracecheck_schema::{Action, Event, Record, Stamp};
+use tracecheck_schema::{Action, Event, Node, Record, Stamp};
 
 pub(crate) const K6: RuleInfo = RuleInfo {
     id: "K6",
@@ -45,13 +45,63 @@ struct Linearizability {
     history: History,
     /// The history's records. The history refers to them by one-based position.
     records: Vec<Stamp>,
+    /// The time of each of these records.
+    times: Vec<u64>,
     clients: FxHashSet<u32>,
+    /// The keys that clients without a trace have written.
+    untraced_keys: FxHashSet<String>,
     failed_writes: FailedWrites,
 }
 
 impl Linearizability {
     fn record(&self, at: u64) -> Option<Stamp> {
         usize::try_from(at).ok()?.checked_sub(1).and_then(|index| self.records.get(index)).copied()
+    }
+
+    /// Judges the clients of a real cluster. Their history omits what other clients have written,
+    /// and only clocks can order the operations of separate processes.
+    fn finish_real_run(&self, cx: &Context, tally: &mut Tally) {
+        let time = |at: u64| self.times[at as usize - 1];
+        let uses_clocks = self.clients.len() > 1;
+        let mut history = History::new();
+        for mut operation in (0..self.history.len()).filter_map(|index| self.history.get(index)) {
+            let key = operation.call.key();
+            if cx.clients.is_opaque(key) || self.untraced_keys.contains(key) {
+                continue;
+            }
+            if uses_clocks {
+                operation.invoked = time(operation.invoked_at);
+                operation.returned = operation.returned.map(|_| time(operation.returned_at));
+            }
+            if let Err(problem) = history.push(&operation) {
+                return tally.unknown(|| format!("the history {problem}; check the clocks"));
+            }
+        }
+
+        let doubt = if uses_clocks {
+            Some("the clients' clocks differ")
+        } else if cx.commits.at(1).next().is_none() {
+            Some("the key had a value before the trace began")
+        } else {
+            None
+        };
+        self.judge(cx, &history, doubt, tally);
+    }
+
+    /// `doubt` is a clause about what, other than a bug, could explain a violation.
+    fn judge(&self, cx: &Context, history: &History, doubt: Option<&str>, tally: &mut Tally) {
+        match (linear::check(history, Budget::default()), doubt) {
+            (linear::Verdict::Linearizable { operations, .. }, _) => tally.met = operations as u64,
+            (linear::Verdict::Unknown(reason), _) => tally.unknown(|| reason),
+            (linear::Verdict::Violation(explanation), Some(doubt)) => {
+                tally.unknown(|| format!("violated unless {doubt}: {}", explanation.sentence));
+            }
+            (linear::Verdict::Violation(explanation), None) => {
+                let failure = Failure::new(explanation.sentence.clone(), expected(&explanation));
+                let failure = failure.shown_by_all(self.records_of(&explanation.operations));
+                tally.fail_unless_missing(cx.missing(), "client operations", failure);
+            }
+        }
     }
 
     /// Returns the records of the operations that cannot be ordered, in trace order.
@@ -91,6 +141,13 @@ impl Rule for Linearizability {
             );
         }
 
+        if let Event::Executed { op, call, .. } = &record.event
+            && !call.is_get()
+            && cx.is_untraced_client(Node::Client(op.client_id))
+        {
+            self.untraced_keys.insert(call.key().to_owned());
+        }
+
         let (Event::Invoke { op, .. } | Event::Return { op, .. }) = record.event else { return };
         if !is_client(record.at.node, op) {
             return tally.unknown(|| {
@@ -99,6 +156,7 @@ impl Rule for Linearizability {
         }
 
         self.records.push(record.at);
+        self.times.push(record.t_ns);
         self.clients.insert(op.client_id);
         match self.history.observe(&record.event, self.records.len() as u64) {
             Ok(()) => {}
@@ -121,6 +179,9 @@ impl Rule for Linearizability {
             return;
         }
 
+        if cx.lost_tails && cx.is_real {
+            return self.finish_real_run(cx, tally);
+        }
         if cx.lost_tails && self.clients.len() > 1 {
             // Records from different processes are ordered only by messages, and clients do not
             // exchange messages.
@@ -129,14 +190,6 @@ impl Rule for Linearizability {
             });
         }
 
-        match linear::check(&self.history, Budget::default()) {
-            linear::Verdict::Linearizable { operations, .. } => tally.met = operations as u64,
-            linear::Verdict::Unknown(reason) => tally.unknown(|| reason),
-            linear::Verdict::Violation(explanation) => {
-                let failure = Failure::new(explanation.sentence.clone(), expected(&explanation));
-                let failure = failure.shown_by_all(self.records_of(&explanation.operations));
-                tally.fail_unless_missing(cx.missing(), "client operations", failure);
-            }
-        }
+        self.judge(cx, &self.history, None, tally);
     }
 }
