@@ -1,9 +1,10 @@
-//! `tracecheck check`: judges each file as a separate run, or all files together as one run.
+//! `tracecheck check`: judges the files of each run together.
 
 use super::checker::{Checked, Checker};
 use super::files::{Files, Location, split_location};
 use super::input;
 use super::output::{Output, print_error};
+use super::runs::{self, Run};
 use super::{Color, Status};
 use crate::schema::{Header, Record, Stamp};
 use crate::{
@@ -18,7 +19,8 @@ use tracecheck_rules::Rule;
 
 #[derive(Parser)]
 pub struct Args {
-    /// Traces to judge; `-` is standard input.
+    /// Traces to judge; `-` is standard input. The files of a real cluster, or their directory, are
+    /// judged as one run if their headers identify it.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Judge all files as one run, with one file per process, or a directory of them. The headers
@@ -95,12 +97,14 @@ pub fn main(rules: Vec<Rule>) -> ExitCode {
 /// Runs the command. `rules` are those of the running program.
 pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    let runs: Vec<Vec<String>> = match args.merge {
-        true => vec![args.files.iter().flat_map(|path| input::traces_in(path)).collect()],
-        false => args.files.chunks(1).map(<[String]>::to_vec).collect(),
+    let runs = if args.merge {
+        let paths = args.files.iter().flat_map(|path| input::traces_in(path)).collect();
+        vec![Run { paths, is_merged: true }]
+    } else {
+        runs::group(&args.files)
     };
-    for paths in runs {
-        let report = judge(&paths, args.merge, rules);
+    for Run { paths, is_merged } in runs {
+        let report = judge(&paths, is_merged, rules);
         status = status.worst(report.status);
         if args.format == Format::Human {
             for message in report.notes.iter().chain(&report.problem) {
@@ -143,6 +147,10 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
             return report;
         }
     };
+    // A project's rules may depend on time, so its records stay in the order of their clocks.
+    if header.scripted.is_empty() {
+        files.ignore_real_clocks();
+    }
     let mut checker = Checker::new(&header, &paths[0], merge);
     let mut records = 0;
     let mut problem = None;

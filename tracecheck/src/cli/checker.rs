@@ -1,10 +1,16 @@
 //! Judges the files of one run by the kit's rules, and by those of the project that wrote them.
 
+use super::files::split_location;
 use crate::sequence::Sequencer;
 use crate::{LocatedViolation, Offline, Verdict, Verdicts, is_from_real_cluster};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use tracecheck_rules::{Rule, recorded};
 use tracecheck_schema::{Event, Header, Node, Record, Server, Stamp, Trace};
+
+/// The rules whose violations consist of records that contradict each other, so that no missing
+/// record can justify them.
+const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 
 pub struct Checker {
     judge: Offline,
@@ -13,8 +19,21 @@ pub struct Checker {
     /// The argument that selects these files in a command.
     files: String,
     count: u64,
-    /// The location and time of the last record, if it is from a real process that was stopped.
-    open_end: Option<(u64, u64)>,
+    /// Whether any record is from a real process.
+    is_real: bool,
+    /// Whether the header distinguishes the run from others with the same name.
+    is_identified: bool,
+    has_ended: bool,
+    /// The location and time of the last record.
+    end: (u64, u64),
+    /// The last record of each node.
+    last_stamps: BTreeMap<Node, Stamp>,
+    /// The first record of a file whose predecessor is missing.
+    late_start: Option<Stamp>,
+    /// The incarnations that have records.
+    recorded: BTreeSet<(Node, u32)>,
+    /// The incarnations of servers whose records are named as causes.
+    cited: BTreeSet<(Node, u32)>,
     /// The records in causal order, if the run is a project's.
     project: Option<(Sequencer<()>, Vec<Record>)>,
 }
@@ -31,18 +50,37 @@ impl Checker {
     /// Creates a checker for the file `path`, or for merged files of which it is one.
     pub fn new(header: &Header, path: &str, is_merged: bool) -> Checker {
         let judge = if is_merged { Offline::merging(header) } else { Offline::new(header) };
-        let (servers, files) = (header.servers.clone(), path.to_owned());
-        Checker { judge, is_merged, servers, files, count: 0, open_end: None, project: None }
+        Checker {
+            judge,
+            is_merged,
+            servers: header.servers.clone(),
+            files: path.to_owned(),
+            count: 0,
+            is_real: false,
+            is_identified: header.run.seed != 0,
+            has_ended: false,
+            end: (0, 0),
+            last_stamps: BTreeMap::new(),
+            late_start: None,
+            recorded: BTreeSet::new(),
+            cited: BTreeSet::new(),
+            project: None,
+        }
     }
 
     /// Adds the record that was read from this location.
     pub fn push(&mut self, location: u64, record: Record) {
         let is_real = is_from_real_cluster(&record);
-        let has_ended = matches!(record.event, Event::RunEnd { .. });
-        self.open_end = (is_real && !has_ended).then_some((location, record.t_ns));
+        self.is_real |= is_real;
+        self.has_ended |= matches!(record.event, Event::RunEnd { .. });
+        self.end = (location, record.t_ns);
         self.count += 1;
+        if self.is_real || self.is_merged {
+            self.note_coverage(location, &record);
+        }
+
         // A project's trace starts with its rules, or with the start of a node.
-        if self.project.is_none() && record.event.action().trace() == Trace::Utrace {
+        if self.project.is_none() && is_from_project(&record.event) {
             self.project = Some((Sequencer::new(), Vec::new()));
             if let Some(directory) = Path::new(&self.files).parent().filter(|_| is_real) {
                 let directory = directory.to_str().filter(|directory| !directory.is_empty());
@@ -55,18 +93,63 @@ impl Checker {
         self.judge.push(location, record);
     }
 
+    /// Notes which parts of the run the files cover.
+    fn note_coverage(&mut self, location: u64, record: &Record) {
+        let at = record.at;
+        self.recorded.insert((at.node, at.inc));
+        let cause = record.cause.filter(|cause| cause.node.server().is_some());
+        self.cited.extend(cause.map(|cause| (cause.node, cause.inc)));
+
+        let last = self.last_stamps.insert(at.node, at);
+        let (_, line) = split_location(location);
+        let is_late = match last {
+            None => at.inc > 1 || at.seq > 1,
+            Some(last) if last.inc == at.inc => at.seq.saturating_sub(last.seq) > 1,
+            Some(_) => at.seq > 1,
+        };
+        // Line 2 is a file's first record. A gap after it is damage, which T1 reports.
+        if is_late && line == 2 {
+            self.late_start.get_or_insert(at);
+        }
+    }
+
+    /// Describes the files of a real run that were deleted, rotated away or not passed.
+    fn describe_missing_files(&self) -> Option<String> {
+        if !self.is_real {
+            return None;
+        }
+
+        let has_others = self.servers.len() > 1 || self.late_start.is_some();
+        if !self.is_merged && !self.has_ended && self.last_stamps.len() == 1 && has_others {
+            let hint = if self.is_identified { "or their directory" } else { "with --merge" };
+            return Some(format!("only one file of a real run; pass all, {hint}"));
+        }
+        if let Some(at) = self.late_start {
+            return Some(format!("the records of {} before {at} are missing", at.node));
+        }
+        let (node, inc) = self.cited.difference(&self.recorded).next()?;
+        Some(format!("the file of {node} for incarnation {inc} is missing"))
+    }
+
     /// Returns the verdicts. `cut` means that the files could not be read to the end, and `rules`
     /// are those of the running program.
     pub fn finish(mut self, cut: bool, rules: &'static [Rule]) -> Checked {
         // Real servers do not all stop at the same time. Each writes a record before performing the
         // action it describes, so even a killed server's trace contains everything that matters.
-        if let Some((location, t_ns)) = self.open_end.filter(|_| self.is_merged && !cut) {
+        if self.is_real && self.is_merged && !self.has_ended && !cut {
+            let (location, t_ns) = self.end;
             let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
             let event = Event::RunEnd { records: self.count, completed: false };
             let end = Record { at, t_ns, event, state: None, cause: None, clock: None };
             self.judge.push(location + 1, end);
         }
-        let (mut verdicts, violations) = self.judge.finish(cut);
+        let missing = self.describe_missing_files();
+        let (mut verdicts, mut violations) = self.judge.finish(cut);
+        if let Some(missing) = missing {
+            verdicts = allow_for_missing_records(verdicts, &missing);
+            violations.retain(|located| verdicts.failed().any(|kept| *kept == located.violation));
+        }
+
         let Some((mut sequencer, mut records)) = self.project else {
             return Checked { verdicts, violations, records: Vec::new() };
         };
@@ -83,4 +166,30 @@ impl Checker {
         }
         Checked { verdicts, violations, records }
     }
+}
+
+/// Whether a project has recorded the event. A real store records a few of the same family.
+fn is_from_project(event: &Event) -> bool {
+    event.action().trace() == Trace::Utrace
+        && event.as_change_done().is_none()
+        && event.as_write_executed().is_none()
+        && event.as_key_changed().is_none()
+}
+
+/// Turns the violations that the missing part of a real run could justify into unknown verdicts.
+/// T1 is the first verdict, so it says what is missing.
+fn allow_for_missing_records(mut verdicts: Verdicts, missing: &str) -> Verdicts {
+    let original = verdicts.clone();
+    verdicts.retain(|_, _| false);
+    for (rule, verdict) in original.iter() {
+        let is_unknown = match verdict {
+            Verdict::Fail(_) => !SELF_CONTAINED_RULES.contains(&rule.id) && rule.id != "run",
+            Verdict::Unknown(_) => rule.id == "T1",
+            Verdict::Pass(_) | Verdict::Vacuous => false,
+        };
+        let verdict =
+            if is_unknown { Verdict::Unknown(missing.to_owned()) } else { verdict.clone() };
+        verdicts.push(rule, verdict);
+    }
+    verdicts
 }

@@ -2,15 +2,16 @@
 //!
 //! Each real process writes a separate file. Records are merged in timestamp order, so that few
 //! records have to wait for their causes. The processes do not share a clock, but this is harmless
-//! because the sequencer orders records only by their causes. After a restart, a process's new file
-//! is read after its earlier files.
+//! because the sequencer orders records only by their causes. The files of one node are read one
+//! after the other.
 
 use super::Status;
 use super::input;
+use crate::is_from_real_cluster;
 use crate::read::{Problem, ReadError, Reader};
-use crate::schema::{Header, Node, Record};
+use crate::schema::{Header, Node, Record, Server, Stamp};
 use crate::sequence::Sequencer;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::BufRead;
 
 /// The location of a record: the file number in the high bits, the line number in the low bits.
@@ -33,14 +34,44 @@ struct File {
     number: u64,
     reader: Reader<Box<dyn BufRead>>,
     next: Option<(u64, Record)>,
-    /// The node and incarnation that wrote the file, taken from its first record.
-    first: Option<(Node, u32)>,
+}
+
+impl File {
+    /// Reads the header.
+    fn open(number: u64, path: &str, input: Box<dyn BufRead>) -> Result<(Header, File), ReadError> {
+        let (header, reader) = Reader::open(input)?;
+        Ok((header, File { name: input::name(path).to_owned(), number, reader, next: None }))
+    }
+
+    /// Reads one record ahead. An incomplete last line ends the file and produces a note.
+    fn advance(&mut self) -> Result<Option<String>, InputError> {
+        match self.reader.next_record().transpose() {
+            Ok(next) => {
+                self.next = next;
+                Ok(None)
+            }
+            Err(error) if error.is_cut() => Ok(Some(format!(
+                "{}: line {} is incomplete: its process was killed while writing it",
+                self.name, error.line
+            ))),
+            Err(error) => Err(input_error(&self.name, &error)),
+        }
+    }
+
+    fn peek(&self) -> Option<&Record> {
+        self.next.as_ref().map(|(_, record)| record)
+    }
 }
 
 /// One or more files of a run, read as a single sequence.
+#[derive(Default)]
 pub struct Files {
-    merged: bool,
-    files: Vec<File>,
+    /// The file, unless several are merged.
+    single: Option<File>,
+    /// The merged files that have records left, in order, by the node of their first record.
+    queues: BTreeMap<Node, VecDeque<File>>,
+    /// The node whose file was read last, if clocks are ignored.
+    turn: Option<Node>,
     /// One note for each file that ends early because its process was killed.
     pub notes: Vec<String>,
 }
@@ -56,103 +87,106 @@ impl Files {
 
     /// Opens one file.
     pub fn single(path: &str) -> Result<(Header, Files), InputError> {
-        let mut files = Files { merged: false, files: Vec::new(), notes: Vec::new() };
-        let header = files.open(0, path)?;
-        Ok((header.expect("an unmerged file always has a header"), files))
+        let input = open_input(path)?;
+        let (header, file) =
+            File::open(0, path, input).map_err(|error| input_error(input::name(path), &error))?;
+        Ok((header, Files { single: Some(file), ..Files::default() }))
     }
 
     /// Opens several files from the same run.
     pub fn merged(paths: &[String]) -> Result<(Header, Files), InputError> {
-        let mut files = Files { merged: true, files: Vec::new(), notes: Vec::new() };
-        let mut merged: Option<(&str, Header)> = None;
-        for (number, path) in paths.iter().enumerate() {
-            let Some(header) = files.open(number as u64, path)? else { continue };
-            match &mut merged {
-                None => merged = Some((input::name(path), header)),
-                Some((first, first_header)) => {
-                    if let Some(field) = header_mismatch(first_header, &header) {
-                        let name = input::name(path);
-                        let reason = format!(
-                            "{name}: the {field} does not match {first}; only files from the same \
-                             run can be merged"
-                        );
-                        return Err((reason, Status::Unreadable));
-                    }
-                    let new = header
-                        .scripted
-                        .iter()
-                        .filter(|server| !first_header.scripted.contains(server));
-                    let new: Vec<_> = new.copied().collect();
-                    first_header.scripted.extend(new);
+        let mut files = Files::default();
+        let mut headers = Vec::new();
+        let mut opened = Vec::new();
+        for (number, path) in (0..).zip(paths) {
+            let name = input::name(path);
+            match File::open(number, path, open_input(path)?) {
+                Ok((header, mut file)) => {
+                    files.notes.extend(file.advance()?);
+                    headers.push((name, header));
+                    opened.push(file);
                 }
+                Err(error) if error.is_cut() || matches!(error.problem, Problem::Empty) => {
+                    files.notes.push(format!(
+                        "{name} has no complete header: its process was killed at startup"
+                    ));
+                }
+                Err(error) => return Err(input_error(name, &error)),
             }
         }
-        for file in &mut files.files {
-            let (next, note) = read(file, true)?;
-            file.first = next.as_ref().map(|(_, record)| (record.at.node, record.at.inc));
-            file.next = next;
-            files.notes.extend(note);
+
+        opened.sort_by_key(|file| file.peek().map(|record| record.at));
+        for file in opened {
+            if let Some(first) = file.peek() {
+                files.queues.entry(first.at.node).or_default().push_back(file);
+            }
         }
-        let no_header_error = || {
-            (
-                "none of the files has a complete header, so nothing can be judged".to_owned(),
-                Status::Unknown,
-            )
-        };
-        Ok((merged.ok_or_else(no_header_error)?.1, files))
+        Ok((merge_headers(headers, files.is_real())?, files))
     }
 
-    /// Opens a file and reads its header, which may be missing if the process was killed early.
-    fn open(&mut self, number: u64, path: &str) -> Result<Option<Header>, InputError> {
-        let name = input::name(path).to_owned();
-        let input = input::open(path).map_err(|error| (error.to_string(), Status::Unreadable))?;
-        match Reader::open(input) {
-            Ok((header, reader)) => {
-                self.files.push(File { name, number, reader, next: None, first: None });
-                Ok(Some(header))
-            }
-            Err(error)
-                if self.merged && (error.is_cut() || matches!(error.problem, Problem::Empty)) =>
-            {
-                self.notes.push(format!(
-                    "{name} has no complete header: its process was killed at startup"
-                ));
-                Ok(None)
-            }
-            Err(error) => Err(input_error(&name, &error)),
-        }
+    /// Merges the files of real processes by their causes alone, so that no clock can change the
+    /// order in which the judge sees concurrent records.
+    pub(super) fn ignore_real_clocks(&mut self) {
+        self.turn = self.is_real().then_some(Node::Run);
+    }
+
+    fn is_real(&self) -> bool {
+        self.queues.values().flatten().filter_map(File::peek).any(is_from_real_cluster)
     }
 
     /// Returns the next record and its location, or `None` at the end. Reading cannot continue
     /// after an error.
     pub fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
-        if !self.merged {
-            let file = self.files.first_mut()?;
-            return Some(match read(file, false) {
-                Ok((next, _)) => Ok(next?),
-                Err(input_error) => Err(input_error),
-            });
+        if let Some(file) = &mut self.single {
+            let next = file.reader.next_record()?;
+            return Some(next.map_err(|error| input_error(&file.name, &error)));
         }
-        let next_file =
-            (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
-                self.files[*index].next.as_ref().map_or(u64::MAX, |(_, record)| record.t_ns)
-            })?;
-        let file = &mut self.files[next_file];
+
+        let node = self.next_node()?;
+        self.turn = self.turn.and(Some(node));
+        let queue = self.queues.get_mut(&node)?;
+        let file = queue.front_mut()?;
         let (line, record) = file.next.take()?;
         let location = file.number << LINE_BITS | line;
-        match read(file, true) {
-            Ok((next, note)) => {
-                file.next = next;
-                self.notes.extend(note);
-                Some(Ok((location, record)))
-            }
-            Err(input_error) => Some(Err(input_error)),
+        match file.advance() {
+            Ok(note) => self.notes.extend(note),
+            Err(input_error) => return Some(Err(input_error)),
         }
+
+        if file.next.is_none() {
+            queue.pop_front();
+        }
+        if queue.is_empty() {
+            self.queues.remove(&node);
+        }
+        Some(Ok((location, record)))
+    }
+
+    /// Returns the node whose files provide the next record.
+    fn next_node(&self) -> Option<Node> {
+        let Some(turn) = self.turn else {
+            let time = |queue| first_record(queue).map(|record| record.t_ns);
+            return self.queues.iter().min_by_key(|(_, queue)| time(queue)).map(|(node, _)| *node);
+        };
+
+        // A node keeps its turn until it needs a cause that has not been read.
+        let is_unread = |cause: Stamp| {
+            let next = self.queues.get(&cause.node).and_then(first_record);
+            next.is_some_and(|next| next.at.node == cause.node && next.at <= cause)
+        };
+        let ready =
+            self.queues.range(turn..).chain(self.queues.range(..turn)).find(|(_, queue)| {
+                !first_record(queue).and_then(|record| record.cause).is_some_and(is_unread)
+            });
+        ready.or(self.queues.first_key_value()).map(|(node, _)| *node)
     }
 
     /// Returns the records with causes before their effects, and an error last, if there is one.
     pub fn in_causal_order(&mut self) -> impl Iterator<Item = Result<Record, InputError>> {
-        let mut recorded: BTreeSet<_> = self.files.iter().filter_map(|file| file.first).collect();
+        let first_records = self.queues.values().flatten().filter_map(File::peek);
+        let mut recorded: BTreeSet<_> =
+            first_records.map(|record| (record.at.node, record.at.inc)).collect();
+        let is_merged = self.single.is_none();
         let mut sequencer = Some(Sequencer::new());
         let mut ready = VecDeque::new();
         std::iter::from_fn(move || {
@@ -166,7 +200,7 @@ impl Files {
                         let cause = record.cause;
                         record
                             .cause
-                            .take_if(|at| self.merged && !recorded.contains(&(at.node, at.inc)));
+                            .take_if(|at| is_merged && !recorded.contains(&(at.node, at.inc)));
                         open_sequencer.push(cause, record, release);
                     }
                     end => {
@@ -178,46 +212,56 @@ impl Files {
             ready.pop_front()
         })
     }
-
-    /// Whether this file has records left and the files from its node's earlier incarnations are
-    /// exhausted.
-    fn is_ready(&self, index: usize) -> bool {
-        let file = &self.files[index];
-        let is_earlier = |other: &File| match (other.first, file.first) {
-            (Some((node, inc)), Some((own_node, own_inc))) => {
-                node == own_node && inc < own_inc && other.next.is_some()
-            }
-            _ => false,
-        };
-        file.next.is_some() && !self.files.iter().any(is_earlier)
-    }
 }
 
-/// The next record and its line number, if any, and an optional note.
-type NextRecord = (Option<(u64, Record)>, Option<String>);
+fn first_record(queue: &VecDeque<File>) -> Option<&Record> {
+    queue.front()?.peek()
+}
 
-/// Reads the next record from a file. When merging, an incomplete last line is treated as the end
-/// of the file and produces a note.
-fn read(file: &mut File, merged: bool) -> Result<NextRecord, InputError> {
-    match file.reader.next_record() {
-        None => Ok((None, None)),
-        Some(Ok(next)) => Ok((Some(next), None)),
-        Some(Err(error)) if merged && error.is_cut() => {
-            let line = error.line;
-            let note = format!(
-                "{}: line {line} is incomplete: its process was killed while writing it",
-                file.name
-            );
-            Ok((None, Some(note)))
-        }
-        Some(Err(error)) => Err(input_error(&file.name, &error)),
-    }
+fn open_input(path: &str) -> Result<Box<dyn BufRead>, InputError> {
+    input::open(path).map_err(|error| (error.to_string(), Status::Unreadable))
 }
 
 /// Converts a read error in the named file to an [`InputError`].
 pub fn input_error(name: &str, error: &ReadError) -> InputError {
     let status = if error.is_cut() { Status::Unknown } else { Status::Unreadable };
     (format!("{name}: {error}"), status)
+}
+
+/// Returns the header of the run that these files belong to.
+fn merge_headers(headers: Vec<(&str, Header)>, is_real: bool) -> Result<Header, InputError> {
+    let identified = headers.iter().find(|(_, header)| is_real && header.run.seed != 0);
+    let Some((first, mut merged)) = identified.or(headers.first()).cloned() else {
+        let reason = "none of the files has a complete header, so nothing can be judged";
+        return Err((reason.to_owned(), Status::Unknown));
+    };
+
+    for (name, mut header) in headers {
+        if is_real && header.run.seed == 0 {
+            // During an upgrade, only some servers identify their cluster.
+            header.run.seed = merged.run.seed;
+        }
+        if is_real {
+            // A real server lists only the servers that it knew when it started.
+            add_servers(&mut merged.servers, &header.servers);
+            header.servers.clone_from(&merged.servers);
+        }
+        if let Some(field) = header_mismatch(&merged, &header) {
+            let reason = format!(
+                "{name}: the {field} does not match {first}; only files from the same run can be \
+                 merged"
+            );
+            return Err((reason, Status::Unreadable));
+        }
+        add_servers(&mut merged.scripted, &header.scripted);
+    }
+    Ok(merged)
+}
+
+fn add_servers(servers: &mut Vec<Server>, others: &[Server]) {
+    servers.extend(others);
+    servers.sort();
+    servers.dedup();
 }
 
 /// Returns the name of the first header field that differs between the files but must be the same

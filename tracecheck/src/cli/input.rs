@@ -3,8 +3,11 @@
 use anyhow::bail;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::{Path, PathBuf};
+
+/// The size of a file's buffer.
+const BUFFER_BYTES: usize = 1 << 16;
 
 /// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a
 /// glob, or matches no file, is returned unchanged.
@@ -54,11 +57,22 @@ pub fn open(path: &str) -> anyhow::Result<Box<dyn BufRead>> {
             "{path} is a directory; specify the trace files instead, for example {path}/*.jsonl, or add --merge if they are one run"
         );
     }
-    match File::open(path) {
-        Ok(file) => Ok(Box::new(BufReader::with_capacity(1 << 16, file))),
+    match File::open(path).and_then(buffer) {
+        Ok(input) => Ok(input),
         Err(error) if error.kind() == ErrorKind::NotFound => {
             bail!("{path} does not exist; check the path and make sure that the run was recorded")
         }
         Err(error) => bail!("cannot open {path}: {error}"),
     }
+}
+
+/// Reads a small file at once and closes it, because a run has a file for each traced `kv` command.
+fn buffer(mut file: File) -> io::Result<Box<dyn BufRead>> {
+    let metadata = file.metadata()?;
+    if !metadata.is_file() || metadata.len() > BUFFER_BYTES as u64 {
+        return Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)));
+    }
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(Box::new(Cursor::new(bytes)))
 }

@@ -8,6 +8,7 @@ pub mod checker;
 pub mod files;
 pub mod input;
 pub mod output;
+mod runs;
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub enum Color {
