@@ -81,7 +81,9 @@ impl Remote {
     ) -> Option<KvRpcResponse> {
         let recorder = self.host.recorder();
         let stamp = recorder.record(Event::KvSend { kind, to: self.to.into(), op }, None, None);
-        let (cause, response) = self.call(Some(stamp), rpc, at).await?;
+        // The receiver must not name a cause that no trace contains.
+        let stamp = recorder.is_enabled().then_some(stamp);
+        let (cause, response) = self.call(stamp, rpc, at).await?;
         recorder.record(Event::KvRecv { kind: answer, from: self.to.into(), op }, None, cause);
         Some(response)
     }

@@ -352,6 +352,18 @@ impl Cluster {
             HostOptions::default(),
             false,
         )?;
+        Ok(self.client_with_host(host, status, lease, members, timeouts))
+    }
+
+    /// Like [`client_for`](Cluster::client_for), on the given host.
+    pub(crate) fn client_with_host(
+        &self,
+        host: Rc<dyn Host>,
+        status: &NodeStatus,
+        lease: ClientIdLease,
+        members: Vec<(&Server, &String)>,
+        timeouts: Patience,
+    ) -> KvClient {
         // A member's address may since have been reused by a server in another cluster, which must
         // not receive the writes. A cluster that has not been bootstrapped yet has no fixed name,
         // because it may be restored from a backup.
@@ -359,7 +371,7 @@ impl Cluster {
         let cluster =
             if is_new { self.options.cluster.clone() } else { Some(status.cluster.clone()) };
         let options = Options { cluster, ..self.options.clone() };
-        Ok(client_on(host, lease, members, timeouts, &options))
+        client_on(host, lease, members, timeouts, &options)
     }
 
     /// Stops a client whose operations have all succeeded, and releases its ID and server-side

@@ -25,6 +25,8 @@ mod single_write;
 mod store_client;
 pub mod tls;
 pub mod tolerance;
+#[doc(hidden)]
+pub mod trace;
 pub mod transfer;
 
 pub use crate::tls::{Expiry, Files, Tls, TlsError, certificates, server_name};

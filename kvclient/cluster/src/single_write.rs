@@ -22,7 +22,7 @@ use std::io;
 use std::rc::Rc;
 
 /// Distinguishes a reservation from the extension that earlier versions send to every caller.
-const MAGIC: &[u8] = b"reserved";
+pub(crate) const MAGIC: &[u8] = b"reserved";
 
 /// The extension of a server's response to a client that [wants an
 /// ID](ClientExtension::wants_client_id).

@@ -61,6 +61,10 @@ pub(crate) struct Arguments {
     /// change, `stale` reads any server's local data.
     #[arg(long, global = true, value_name = "LEVEL", default_value = "strong")]
     consistency: Consistency,
+    /// Write a trace for `tracecheck` to a new file in this directory. Applies to `get`, `put`,
+    /// `append`, `cas` and `delete` of one text key.
+    #[arg(long, global = true, value_name = "DIR")]
+    trace: Option<PathBuf>,
     #[command(subcommand)]
     command: Command,
 }
@@ -258,7 +262,8 @@ enum Command {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { servers, cluster: name, tls, user, timeout, consistency, command } = arguments;
+    let Arguments { servers, cluster: name, tls, user, timeout, consistency, trace, command } =
+        arguments;
     match command {
         #[cfg(unix)]
         Command::Tls(TlsCommand::Init { folder, servers, owner }) => {
@@ -307,6 +312,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         );
         requester.check_login().await?;
     }
+    requester.trace = trace;
     let is_status_command = matches!(command, Command::Status { .. });
     let result = match command {
         Command::Cluster(command) => match command {

@@ -62,6 +62,17 @@ pub(crate) async fn get(
         #[serde(flatten)]
         read_info: ReadInfo,
     }
+    if consistency == Consistency::Strong
+        && let Some(value) = requester.traced_get(&key).await?
+    {
+        match format {
+            OutputFormat::Text => return value_bytes(value.as_bytes()),
+            OutputFormat::Raw => return print_bytes(value.as_bytes()),
+            // Only an ordinary read reports its log index.
+            OutputFormat::Json => {}
+        }
+    }
+
     let (value, read_info) = requester.read(&key, consistency).await?;
     let value = value.ok_or_else(|| Failure::No(format!("key not found: {}", quoted(&key))))?;
     match format {

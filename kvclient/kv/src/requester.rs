@@ -7,17 +7,22 @@ use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
 use std::ops::Deref;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The store's client, with what only this program needs.
-pub(crate) struct Requester(pub(crate) StoreClient);
+pub(crate) struct Requester {
+    pub(crate) store: StoreClient,
+    /// The directory for the trace, if one is written.
+    pub(crate) trace: Option<PathBuf>,
+}
 
 impl Deref for Requester {
     type Target = StoreClient;
 
     fn deref(&self) -> &StoreClient {
-        &self.0
+        &self.store
     }
 }
 
@@ -28,10 +33,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Requester {
     pub(crate) fn new(servers: Vec<String>, options: Options) -> Requester {
-        Requester(StoreClient {
+        let store = StoreClient {
             notify: |message| eprintln!("{message}"),
             ..StoreClient::new(servers, options)
-        })
+        };
+        Requester { store, trace: None }
     }
 
     /// Returns whether a majority of the servers is available. If not, a stale read may miss
@@ -84,7 +90,13 @@ impl Requester {
     /// an appended value would exceed one megabyte.
     pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
         let deadline = Instant::now() + self.timeout;
-        let outcome = match self.cluster.write_once(&call, self.timeouts()).await {
+        let result = match &self.trace {
+            Some(folder) => {
+                Ok(self.cluster.operate_traced(call.clone(), self.timeouts(), folder).await?)
+            }
+            None => self.cluster.write_once(&call, self.timeouts()).await,
+        };
+        let outcome = match result {
             Ok(outcome) => self.explain(outcome).await?,
             Err(error) if error.is_store_full() => {
                 return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
@@ -105,6 +117,21 @@ impl Requester {
                 Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into())
             }
         }
+    }
+
+    /// Reads a key as a traced client, if a trace is written. Returns the value if the response is
+    /// exact: the protocol has only text, which is empty for a missing key.
+    pub(crate) async fn traced_get(&self, key: &[u8]) -> Result<Option<String>, Failure> {
+        let (Some(folder), Ok(key)) = (&self.trace, std::str::from_utf8(key)) else {
+            return Ok(None);
+        };
+        let call = KvCall::Get { key: key.to_owned() };
+        let is_exact =
+            |value: &str| !value.is_empty() && !value.contains(char::REPLACEMENT_CHARACTER);
+        Ok(match self.cluster.operate_traced(call, self.timeouts(), folder).await?? {
+            KvOutcome::Value { value } if is_exact(&value) => Some(value),
+            _ => None,
+        })
     }
 
     /// Converts the result of a write, and names a full store as the cause of a refusal.

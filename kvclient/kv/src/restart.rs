@@ -43,12 +43,13 @@ pub(crate) async fn restart(
     }
     // The given address may be that of the server being restarted.
     let addresses = members.iter().map(|member| member.address.clone()).collect();
-    let requester = &Requester(kv_cluster::StoreClient {
+    let store = kv_cluster::StoreClient {
         cluster: Cluster::new(addresses, requester.options.clone()),
         options: requester.options.clone(),
         timeout: requester.timeout,
         notify: requester.notify,
-    });
+    };
+    let requester = &Requester { store, trace: None };
     members.sort_by_key(|member| member.server == leader.server);
     for (index, member) in members.iter().enumerate() {
         let restart = Restart { requester, member, timeout: timeout.unwrap_or(DEFAULT_TIMEOUT) };

@@ -5,10 +5,12 @@ use crate::access::logins::{Claim, Logins};
 use crate::api::node_service::NodeService;
 use crate::peers::address_book::Stage;
 use crate::requests::engine::Backend;
+use crate::requests::operations::initial_op_number;
+use crate::requests::router::Router;
 use kv_cluster::Reservation;
 use kv_cluster::auth::{Channel, Client, Credentials};
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{ClientIdLease, NodeError};
 use kv_cluster::tls::PeerCertificate;
 use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::{Auth, AuthError, Caller};
@@ -106,7 +108,7 @@ impl Session {
     }
 
     /// Reserves a client ID, unless the client is better off with another server.
-    pub(crate) fn reserve(&self) -> Option<Reservation> {
+    pub(crate) fn reserve(&self, is_traced: bool) -> Option<Reservation> {
         let status = self.node.health.status();
         if !status.ready
             || status.removed
@@ -114,10 +116,22 @@ impl Session {
         {
             return None;
         }
-        let reservation = Reservation { lease: self.node.router.client_ids.lease(), status };
+        let lease =
+            if is_traced { self.traced_lease() } else { self.node.router.client_ids.lease() };
+        let reservation = Reservation { lease, status };
         self.client_ids.borrow_mut().insert(reservation.lease.client_id);
         self.reserved_op.set(Some(reservation.op()));
         Some(reservation)
+    }
+
+    /// Returns an unused ID whose operation number is short: the number of this server's start. So
+    /// even if an earlier start has assigned the same ID, the operation is not taken for a retry.
+    fn traced_lease(&self) -> ClientIdLease {
+        let Router { client_ids, engine, .. } = &*self.node.router;
+        let lease = client_ids.lease_unused(u64::from(engine.wal.incarnation()).saturating_sub(1));
+        let is_unused = matches!(&engine.backend, Backend::Store(store)
+            if !store.replica.with_machine(|machine| machine.store.has_session(lease.client_id)));
+        if is_unused { lease } else { ClientIdLease { last_op: initial_op_number(), ..lease } }
     }
 
     /// Returns the server itself, which checks nothing.

@@ -8,6 +8,7 @@ use crate::membership::migration::Migration;
 use crate::peers::admission::Admission;
 use crate::peers::connections::Peer;
 use crate::requests::router::Router;
+use crate::requests::store_server::{finish_get, read_outcome, value_outcome};
 use crate::settings::Settings;
 use crate::storage::data_view::{DataView, page, pairs, pairs_at};
 use crate::storage::disk_machine::DiskMachine;
@@ -20,7 +21,7 @@ use kv_cluster::protocol::{
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
 use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Operation, Read, Revision, Store};
-use kvclient::protocol::{KvCall, Refusal, Response};
+use kvclient::protocol::{KvCall, KvOutcome, Refusal, Response};
 use labrpc::context;
 use raft::core::{Index, Server};
 use std::ops::Deref;
@@ -74,7 +75,11 @@ impl NodeRpc for NodeService {
         };
         let read_remote =
             async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
-        self.router.route_read(consistency, read_local, read_remote).await
+
+        let traced = self.router.begin_get(key.as_bytes(), consistency).await?;
+        let read = self.router.route_read(consistency, read_local, read_remote).await?;
+        finish_get(traced, || KvOutcome::Value { value: read.value.clone() });
+        Ok(read)
     }
 
     async fn list(
@@ -91,7 +96,11 @@ impl NodeRpc for NodeService {
         let read_remote = async |peer: &Peer| {
             peer.node.list(context(), prefix.clone(), after.clone(), limit, consistency).await
         };
-        self.router.route_read(consistency, read_local, read_remote).await
+
+        let traced = self.router.begin_get(prefix.as_bytes(), consistency).await?;
+        let page = self.router.route_read(consistency, read_local, read_remote).await?;
+        finish_get(traced, || KvOutcome::Done {});
+        Ok(page)
     }
 
     async fn pairs(
@@ -120,7 +129,17 @@ impl NodeRpc for NodeService {
             Ok(page.await?.map(Pairs::from))
         };
 
-        self.router.route_read(consistency, read_local, read_remote).await
+        let traced = self.router.begin_get(&prefix, consistency).await?;
+        let page = self.router.route_read(consistency, read_local, read_remote).await?;
+        finish_get(traced, || {
+            // Clients read a single key as the first one with that prefix.
+            if limit == 1 && after.is_none() {
+                value_outcome(page.pairs.first().filter(|pair| pair.key == prefix))
+            } else {
+                KvOutcome::Done {}
+            }
+        });
+        Ok(page)
     }
 
     async fn pairs_at(
@@ -204,15 +223,21 @@ impl NodeRpc for NodeService {
             Some((DiskMachine::Store(log), _)) => Some(&log.machine.store),
             _ => None,
         };
+        let traced = self.router.begin_get(read.keys.first(), consistency).await?;
         // `Leader` is treated like `Strong`: the results could differ only until a deposed leader
         // steps down.
         if consistency != Consistency::Stale {
             self.router.caught_up_store().await?;
         }
-        if matches!(read.keys, Keys::One(_)) || read.keys.first().is_empty() {
-            return Ok(store.with_store(|store| copy.unwrap_or(store).read(&read)));
-        }
-        Box::pin(store.scan(Operation::Read(read), copy)).await
+
+        let is_one_key = matches!(read.keys, Keys::One(_));
+        let answer = if is_one_key || read.keys.first().is_empty() {
+            store.with_store(|store| copy.unwrap_or(store).read(&read))
+        } else {
+            Box::pin(store.scan(Operation::Read(read), copy)).await?
+        };
+        finish_get(traced, || read_outcome(&answer, is_one_key));
+        Ok(answer)
     }
 
     async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {

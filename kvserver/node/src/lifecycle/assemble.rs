@@ -202,6 +202,7 @@ fn start_backend(
                 meter,
                 next_snapshot,
                 recorder,
+                traces_requests: settings.trace.is_some(),
             };
 
             let connections = caller.store_connections();
@@ -214,6 +215,10 @@ fn start_backend(
                 machine,
                 capacity.clone(),
             )?;
+
+            if settings.trace.is_some() {
+                store.trace_requests();
+            }
 
             // A leader's handshake precedes its messages. The disk history in it is as new as the
             // calls.

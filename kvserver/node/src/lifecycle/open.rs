@@ -73,7 +73,13 @@ pub(super) async fn open(
         let cluster = settings.cluster.clone();
         // Earlier versions did not store the initial members.
         let service = if has_entries { Service::Lab } else { settings.service.unwrap_or_default() };
-        Some(InitialCluster { initial_members: vec![settings.me], addresses, cluster, service })
+        Some(InitialCluster {
+            initial_members: vec![settings.me],
+            addresses,
+            cluster,
+            service,
+            first_disk: None,
+        })
     } else {
         None
     };

@@ -99,8 +99,7 @@ impl Process {
         }
     }
 
-    /// Starts the server. Its events go to `recorder`, or else to the trace that the settings ask
-    /// for.
+    /// Starts the server. Its events go to `recorder`, if there is one.
     ///
     /// # Errors
     /// Returns an error if it cannot listen, or a file cannot be used.
@@ -113,12 +112,9 @@ impl Process {
         let options = HostOptions { elapsed: unix_time(), seed: None };
         let host = match recorder {
             Some(recorder) => RealHost::with_recorder(recorder, options),
-            None => RealHost::without_disk(
-                settings.me.into(),
-                opened.wal.incarnation(),
-                options,
-                settings.trace.is_some(),
-            ),
+            None => {
+                RealHost::without_disk(settings.me.into(), opened.wal.incarnation(), options, false)
+            }
         };
         let host = host.map_err(failed_to("generate a random number"))?;
 

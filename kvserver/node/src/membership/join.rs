@@ -58,10 +58,18 @@ pub(crate) async fn fetch_cluster_info(
                 )));
             }
             Ok((
-                ClusterView { created: true, initial_members, addresses, cluster, .. },
+                ClusterView { created: true, initial_members, addresses, cluster, disks },
                 service,
             )) => {
-                return Ok(InitialCluster { initial_members, addresses, cluster, service });
+                let first = initial_members.iter().min().and_then(|first| disks.get(first));
+                let first_disk = first.map(|identity| identity.disk);
+                return Ok(InitialCluster {
+                    initial_members,
+                    addresses,
+                    cluster,
+                    service,
+                    first_disk,
+                });
             }
             Ok(_) => "it has not been created yet; its servers are still waiting for each other"
                 .to_owned(),

@@ -325,9 +325,10 @@ impl Acceptor {
         };
 
         if wants_client_id
-            && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
+            && let Some((extension, handler)) =
+                self.services.clients.reserve(client.clone(), &extension)
         {
-            let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
+            let reply = Reply { answer: Ok(self.welcome()), extension };
             handshake::reply(&mut *stream, reply).await?;
             return Ok(Some(AdmittedConnection {
                 stream,

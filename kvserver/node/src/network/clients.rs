@@ -1,10 +1,10 @@
 //! Connects a stream to a service. Each client of the server's own protocol gets a session.
 
 use crate::access::session::Sessions;
-use kv_cluster::Reservation;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
 use kv_cluster::protocol::NodeRpc;
+use kv_cluster::trace;
 use kvclient::protocol::KvRpc;
 use kvclient::remote::KvService;
 use labrpc::schema::Node;
@@ -79,13 +79,20 @@ impl Clients {
         }
     }
 
-    /// Reserves a client ID. Returns it with the handler for the connection, or `None` if this
-    /// server is not ready.
-    pub(crate) fn reserve(&self, client: Client) -> Option<(Reservation, ConnectionHandler)> {
+    /// Reserves a client ID. Returns the extension of the response to a hello with this
+    /// `extension`, and the handler for the connection, or `None` if this server is not ready.
+    pub(crate) fn reserve(
+        &self,
+        client: Client,
+        extension: &[u8],
+    ) -> Option<(Vec<u8>, ConnectionHandler)> {
         let session = self.sessions.open(client, false);
-        Some((
-            session.reserve()?,
-            handler(&*self.host, InstrumentedService(NodeRpc::serve(session))),
-        ))
+        let is_traced = extension.ends_with(trace::REQUEST);
+        let mut reply = session.reserve(is_traced)?.to_extension();
+        if is_traced {
+            let node = &self.sessions.node;
+            reply.extend(trace::encode_header(node.admission.trace_header(&node.settings.cluster)));
+        }
+        Some((reply, handler(&*self.host, InstrumentedService(NodeRpc::serve(session)))))
     }
 }

@@ -4,25 +4,29 @@ use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::open::OpenedState;
 use crate::lifecycle::process::{Process, RunningServer};
+use crate::peers::admission::Admission;
 use crate::settings::Settings;
 use crate::storage::directory::DataDir;
+use crate::storage::trace_files::{self, TraceFiles};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpc, NodeRpcRequest, NodeRpcResponse};
 use kv_http::metrics::Metrics;
-use labrpc::schema::{Header, RunId, SCHEMA};
 use labrpc::tcp::Listener;
-use labrpc::{Host, JsonLines, context, private, real};
-use raft::core::Durability;
-use std::fs::File;
+use labrpc::{Host, Recorder, context, real};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 use tarpc::server::Serve;
 use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::time::sleep;
+
+/// The interval at which a traced server checks whether it knows its cluster's ID.
+const IDENTIFY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A request from another thread, with its client and the channel for its response.
 pub(super) type LocalRequest = (Client, NodeRpcRequest, oneshot::Sender<NodeRpcResponse>);
@@ -84,14 +88,11 @@ pub(super) fn run(
     let mut run_once = || {
         let opened = real::run(process.open(&dir)).map_err(runtime_error())??;
         warn_if_shared(&settings.data);
-        let trace_file = open_trace(settings, &opened)?;
-        let serve = serve(&mut process, opened, &mut channels, startup_sender);
+        let trace = open_trace(settings, &opened)?;
+        let serve = serve(&mut process, opened, trace.clone(), &mut channels, startup_sender);
 
-        let Some(trace_file) = trace_file else {
-            return real::run(serve).map_err(runtime_error())?;
-        };
-        let result = trace_file.listen(|| real::run(serve)).map_err(runtime_error())?;
-        trace_file.finish().map_err(failed_to("write the trace"))?;
+        let result = real::run(serve).map_err(runtime_error())?;
+        trace.map_or(Ok(()), |trace| trace.finish()).map_err(failed_to("write the trace"))?;
         result
     };
 
@@ -113,11 +114,17 @@ pub(super) fn run(
 async fn serve(
     process: &mut Process,
     opened: OpenedState,
+    trace: Option<Rc<TraceFiles>>,
     channels: &mut Channels,
     started: &StartupSender,
 ) -> Result<bool, StartError> {
     let Channels { requests, sockets, etcd, stop_receiver: stopped } = channels;
-    let mut server: RunningServer = process.start(opened, None).await?;
+    let me = opened.address_book.me().into();
+    let recorder = trace.clone().map(|trace| Recorder::new(trace, me, opened.wal.incarnation()));
+    let mut server: RunningServer = process.start(opened, recorder).await?;
+    if let Some(trace) = trace {
+        server.host.spawn(Box::pin(identify(trace, server.sessions.node.admission.clone())));
+    }
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
@@ -166,24 +173,30 @@ async fn serve_local_requests(sessions: Sessions, requests: LocalRequests) {
 fn open_trace(
     settings: &Settings,
     opened: &OpenedState,
-) -> Result<Option<JsonLines<File>>, StartError> {
+) -> Result<Option<Rc<TraceFiles>>, StartError> {
     let Some(prefix) = &settings.trace else { return Ok(None) };
-    let mut name = prefix.as_os_str().to_owned();
-    name.push(format!("-{}.jsonl", opened.wal.incarnation()));
+    let book = &opened.address_book;
+    let incarnation = opened.wal.incarnation();
+    let header = kv_cluster::trace::header(
+        &settings.cluster,
+        0,
+        book.initial_members.clone(),
+        book.servers(),
+    );
 
-    let header = Header {
-        schema: SCHEMA,
-        run: RunId { name: settings.cluster.clone(), seed: 0 },
-        kit: env!("CARGO_PKG_VERSION").to_owned(),
-        voters: opened.address_book.initial_members.clone(),
-        servers: opened.address_book.servers(),
-        scripted: Vec::new(),
-        durability: Durability::Real,
-    };
+    let path = trace_files::path(prefix, incarnation, 1);
+    let trace = TraceFiles::create(prefix, incarnation, settings.trace_bytes, header);
+    Ok(Some(Rc::new(trace.map_err(failed_to(format!("create the trace {}", path.display())))?)))
+}
 
-    let file = private::options().write(true).create_new(true).open(&name);
-    let file = file.map_err(failed_to(format!("create the trace {}", name.display())))?;
-    JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))
+/// Adds the cluster's ID to the trace as soon as it is known.
+async fn identify(trace: Rc<TraceFiles>, admission: Rc<Admission>) {
+    loop {
+        if let Some(id) = admission.cluster_id() {
+            return trace.identify(id);
+        }
+        sleep(IDENTIFY_INTERVAL).await;
+    }
 }
 
 /// Warns if other accounts can look into the data directory. Earlier versions created its files for

@@ -14,6 +14,7 @@
 //! Rejected: having every server announce its address at every start, because with NAT, different
 //! peers reach a server at different addresses.
 
+use crate::peers::cluster_id::record_first_disk;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{
@@ -83,6 +84,8 @@ pub(crate) struct InitialCluster {
     pub(crate) cluster: String,
     /// The service that the cluster runs.
     pub(crate) service: Service,
+    /// The disk ID of the first initial member, if another server has reported it.
+    pub(crate) first_disk: Option<u64>,
 }
 
 /// The initial members of the cluster, and the addresses of all servers.
@@ -239,6 +242,11 @@ impl AddressBook {
         };
 
         address_book.save()?;
+        if let Some(disk) = initial.as_ref().and_then(|initial| initial.first_disk)
+            && settings.trace.is_some()
+        {
+            record_first_disk(dir, disk)?;
+        }
         // Last, because a server that finds this file does not ask for the addresses again.
         if initial.is_some() {
             write_cluster(dir, &address_book.initial_members, service, new_name)?;

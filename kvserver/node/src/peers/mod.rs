@@ -3,6 +3,7 @@
 
 pub(crate) mod address_book;
 pub(crate) mod admission;
+pub(crate) mod cluster_id;
 pub(crate) mod connections;
 pub(crate) mod control;
 pub(crate) mod counted;

@@ -23,14 +23,15 @@ mod snapshot;
 mod store_machine;
 mod watcher;
 
+pub(crate) use entry::decode_entry;
 pub use entry::is_replica_entry;
 pub use error::RequestError;
 pub use executed_requests::{ExecutedRequests, RequestId};
 pub use leases::{Leases, StoreEnd, StoreRpc, StoreRpcRequest, StoreRpcResponse};
 pub use log::{Log, LogEntry, Machine};
 pub use migration::{lab_request, migration_entry, read_migration_entry};
-pub(crate) use replica::ConfirmedBy;
 pub use replica::Replica;
+pub(crate) use replica::{ConfirmedBy, TracedRequest, Tracer};
 pub use rpc::{
     NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE,
 };

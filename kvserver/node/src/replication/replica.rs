@@ -12,15 +12,17 @@
 
 mod proposals;
 mod reads;
+mod trace;
 
 pub(crate) use reads::ConfirmedBy;
+pub(crate) use trace::{TracedRequest, Tracer};
 
-use crate::replication::ExecutedRequests;
 use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
 use crate::replication::pacer::Pacer;
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
+use crate::replication::{ExecutedRequests, RequestId};
 use futures::future::{Either, select};
 use labrpc::{Host, allow_delayed_reply, incoming};
 use raft::core::{Index, Server, Term};
@@ -86,6 +88,8 @@ pub struct Shared<M: Machine> {
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
     version_check: OnceCell<Box<dyn Fn(Server) -> bool>>,
+    /// Set if requests are recorded.
+    tracer: OnceCell<Tracer<M::Answer>>,
 }
 
 type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -118,6 +122,13 @@ impl<A> Outcome<A> {
 }
 
 impl<M: Machine> State<M> {
+    fn next_request_id(&mut self, me: Server) -> RequestId {
+        self.last_number += 1;
+        let number = self.last_number;
+        let answered_below = self.waiters.keys().next().copied().unwrap_or(number);
+        RequestId { server: me.0, start: self.incarnation, number, answered_below }
+    }
+
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
@@ -222,6 +233,7 @@ impl<M: Machine> Replica<M> {
             proposals,
             confirmed_term: Cell::new(None),
             version_check: OnceCell::new(),
+            tracer: OnceCell::new(),
         }));
 
         let receiver = replica.clone();
@@ -418,6 +430,7 @@ fn to_not_accepted(error: ProposeError) -> NotAccepted {
 
 impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn propose(self, _: Context, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
+        self.trace_forwarded(std::slice::from_ref(&entry));
         self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
     }
 
@@ -426,7 +439,9 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
         _: Context,
         entries: Vec<ByteBuf>,
     ) -> Vec<Result<(Index, Term), NotAccepted>> {
-        let results = self.append(entries.into_iter().map(ByteBuf::into_vec).collect()).await;
+        let entries: Vec<Vec<u8>> = entries.into_iter().map(ByteBuf::into_vec).collect();
+        self.trace_forwarded(&entries);
+        let results = self.append(entries).await;
         // The follower answers its clients when it executes the entries. It needs the results only
         // for retries.
         if results.iter().all(Result::is_ok) {

@@ -63,6 +63,14 @@ impl StoreMachine {
         outcome
     }
 
+    /// Whether a client with this ID has written anything.
+    pub(crate) fn has_session(&self, client_id: u32) -> bool {
+        self.user_sessions
+            .values()
+            .chain([&self.sessions])
+            .any(|table| table.0.contains_key(&client_id))
+    }
+
     /// Returns to a single table of sessions if authentication has been disabled, because retries
     /// are anonymous then.
     pub(crate) fn merge_sessions(&mut self) {

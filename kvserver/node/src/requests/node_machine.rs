@@ -1,16 +1,18 @@
 //! The state machine of a real server: the store, or the lab service until the store replaces it.
 
 use crate::replication::{
-    Entry, EntryResult, Log, LogEntry, Machine, StoreMachine, is_replica_entry, lab_request,
+    Entry, EntryResult, Log, LogEntry, Machine, StoreMachine, decode_entry, is_replica_entry,
+    lab_request,
 };
 use crate::storage::data_view::DataView;
 use crate::storage::disk_machine::{DiskMachine, NextSnapshot, migrate};
 use crate::storage::meter::Meter;
 use kv_http::metrics::Kind;
+use kv_store::Revision;
 use kvclient::protocol::KvOutcome;
 use labrpc::Recorder;
 use labrpc::schema::Event;
-use raft::core::Snap;
+use raft::core::{Server, Snap};
 use std::rc::Rc;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -33,6 +35,8 @@ pub(crate) struct NodeMachine {
     pub(crate) meter: Rc<Meter>,
     pub(crate) next_snapshot: NextSnapshot,
     pub(crate) recorder: Recorder,
+    /// Whether requests without a session are recorded.
+    pub(crate) traces_requests: bool,
 }
 
 impl AsMut<StoreMachine> for NodeMachine {
@@ -116,6 +120,28 @@ impl NodeMachine {
         }
     }
 
+    /// Records which request an entry without a session belongs to, and which keys it has changed
+    /// since the revision `before`.
+    fn trace_write(&self, entry: LogEntry<'_>, operation: u64, before: Revision) {
+        // Only the server that has accepted the request responds to it.
+        if let Some((id, _)) = decode_entry(entry.bytes)
+            && self.recorder.node() == Server(id.server).into()
+        {
+            self.recorder.record(
+                Event::write_executed(id.op(), entry.index, operation),
+                None,
+                None,
+            );
+        }
+
+        let store = &self.store.store;
+        if store.revision() > before {
+            for key in store.changed_at(store.revision()) {
+                self.recorder.record(Event::key_changed(&String::from_utf8_lossy(key)), None, None);
+            }
+        }
+    }
+
     fn execute_entry(
         &mut self,
         LogEntry { index, term, bytes }: LogEntry<'_>,
@@ -138,6 +164,7 @@ impl NodeMachine {
         }
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
         let lease_count = self.store.store.lease_count();
+        let revision = self.store.store.revision();
         let answer = self.store.execute_entry(term, entry);
         self.publish_gauges();
         self.meter.metrics.etcd.record_leases(
@@ -148,6 +175,10 @@ impl NodeMachine {
 
         if self.recorder.is_enabled() {
             let operation_hash = xxh3_64(bytes);
+            if self.traces_requests && traced_request.is_none() {
+                self.trace_write(LogEntry { index, term, bytes }, operation_hash, revision);
+            }
+
             // The judge does not model permissions. It can skip a denied request, which has no
             // effect.
             let is_denied = self.store.store.auth().enabled

@@ -71,6 +71,12 @@ impl ClientIds {
         ClientIdLease { client_id, last_op: initial_op_number().max(last) }
     }
 
+    /// Assigns an ID that has not been used since this server started, for one operation of a client
+    /// that writes a trace. `last_op` must be higher than in all earlier starts.
+    pub(crate) fn lease_unused(&self, last_op: u64) -> ClientIdLease {
+        ClientIdLease { client_id: next_id(&self.clients, &self.next_client_position), last_op }
+    }
+
     /// Reclaims the ID of a client that has finished and knows the outcome of its last operation.
     /// Any requests still in flight have no effect, so the ID can be assigned again.
     pub(crate) fn reclaim(&self, ClientIdLease { client_id, last_op }: ClientIdLease) {
@@ -97,7 +103,7 @@ fn next_id(ids: &RangeInclusive<u32>, counter: &Cell<u32>) -> u32 {
 
 /// Returns the milliseconds since the Unix epoch, scaled to allow a million operations per
 /// millisecond.
-fn initial_op_number() -> u64 {
+pub(crate) fn initial_op_number() -> u64 {
     let since_epoch = labrpc::system::unix_time();
     (since_epoch.as_millis() as u64) << 20
 }

@@ -1,6 +1,7 @@
 //! Decides where a client's read is served: on this server, on the leader, or from disk.
 
 use crate::peers::connections::{Peer, is_forwarded};
+use crate::replication::TracedRequest;
 use crate::requests::engine::Backend;
 use crate::requests::router::{CONFIRMATION_TIMEOUT, Router};
 use crate::storage::data_view::DataView;
@@ -48,6 +49,21 @@ impl Router {
         }
 
         now.saturating_sub(quorum_time).as_millis() as u64
+    }
+
+    /// Like `StoreServer::begin_get`. The design's gets are linearizable, so weaker reads are not
+    /// recorded.
+    pub(crate) async fn begin_get(
+        &self,
+        key: &[u8],
+        consistency: Consistency,
+    ) -> Result<Option<Box<TracedRequest>>, NodeError> {
+        match &self.engine.backend {
+            Backend::Store(store) if consistency == Consistency::Strong && !self.is_removed() => {
+                store.begin_get(key).await.map_err(|_| NodeError::NoLeader)
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Reads on this server or on the leader, and tries again if the leader changes.

@@ -3,17 +3,20 @@
 
 use crate::peers::connections::StoreConnections;
 use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
-use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
+use crate::replication::{
+    ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError, RequestId, TracedRequest,
+    Tracer,
+};
 use crate::requests::capacity::Capacity;
 use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Answer, Command, Keys, Operation, Requirement, Scan};
+use kv_store::{Answer, Command, CommandError, Done, Keys, Operation, Pair, Requirement, Scan};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
-use labrpc::{Host, encode};
+use labrpc::{Host, decode, encode};
 use raft::core::{Config, Server};
 use raft::storage::Store;
 use raft::{Raft, StartError};
@@ -56,6 +59,30 @@ pub(crate) fn to_client_error(error: RequestError) -> protocol::NodeError {
         RequestError::NoSpace => protocol::NodeError::NoSpace,
         RequestError::Unknown => protocol::NodeError::Unknown,
     }
+}
+
+/// Records the result of a read, if [`StoreServer::begin_get`] has recorded its arrival.
+pub(crate) fn finish_get(traced: Option<Box<TracedRequest>>, outcome: impl FnOnce() -> KvOutcome) {
+    if let Some(mut traced) = traced {
+        traced.outcome = outcome();
+    }
+}
+
+/// Returns the result of a read for the trace, which shows the values of single keys only.
+pub(crate) fn read_outcome(answer: &Result<Answer, CommandError>, is_one_key: bool) -> KvOutcome {
+    match answer {
+        Ok(Answer { done: Done::Read(read), .. }) if is_one_key => {
+            value_outcome(read.pairs.first())
+        }
+        Ok(_) => KvOutcome::Done {},
+        Err(_) => KvOutcome::Failed {},
+    }
+}
+
+/// Returns the result of a get that has found this pair.
+pub(crate) fn value_outcome(pair: Option<&Pair>) -> KvOutcome {
+    let value = pair.map(|pair| String::from_utf8_lossy(&pair.value).into_owned());
+    KvOutcome::Value { value: value.unwrap_or_default() }
 }
 
 /// Returns the response for a request that was not applied.
@@ -171,6 +198,44 @@ impl StoreServer {
 
     fn record(&self, event: Event) {
         self.host.recorder().record(event, None, None);
+    }
+
+    /// Also records requests without a session, and the forwarding of writes.
+    pub(crate) fn trace_requests(&self) {
+        let op = |id: &RequestId, command: &[u8]| match decode::<Entry>(command).ok()?.request() {
+            Entry::Numbered(op, _) => Some(*op),
+            Entry::Expiry { .. } => None,
+            _ => Some(id.op()),
+        };
+        let outcome = |result: &EntryResult| match result {
+            EntryResult::Call(outcome) => outcome.clone(),
+            EntryResult::Store(Ok(_)) => KvOutcome::Done {},
+            EntryResult::Store(Err(_)) => KvOutcome::Failed {},
+        };
+        self.replica.set_tracer(Tracer { op, outcome });
+    }
+
+    /// Records a linearizable read without a session that begins at this key, if such requests are
+    /// recorded. Call it before the read, and pass the result to [`finish_get`].
+    ///
+    /// Reads normally share a call to the leader that names none of them, and that need not cause a
+    /// round of heartbeats. So a recorded read is first handled like a get with a session.
+    pub(crate) async fn begin_get(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<Box<TracedRequest>>, RequestError> {
+        let Some(traced) = self.replica.trace_get() else { return Ok(None) };
+        let get = |key| Request { op: traced.op, call: KvCall::Get { key } };
+        let mut request = get(String::from_utf8_lossy(key).into_owned());
+        if request.check_size().is_err() {
+            request = get(String::new());
+        }
+
+        let deadline = self.host.now() + LEADER_TIMEOUT;
+        match Box::pin(self.get(&Caller::Server, request, deadline)).await {
+            Response::Done(_) => Ok(Some(traced)),
+            Response::Refused { .. } => Err(RequestError::NoLeader),
+        }
     }
 
     /// Records the arrival of a request from a client or from another server. Returns its
@@ -314,10 +379,21 @@ impl StoreServer {
         let _slot = self.reserve_slot()?;
         let deadline = self.host.now() + timeout;
         if call.is_get() {
-            Some(self.read(caller, call.key(), self.host.now() + LEADER_TIMEOUT).await)
+            Some(self.get_without_session(caller, call.key()).await)
         } else {
             self.execute(caller, Entry::Call(call), deadline).await
         }
+    }
+
+    async fn get_without_session(
+        &self,
+        caller: &Caller,
+        key: &str,
+    ) -> Result<KvOutcome, RequestError> {
+        let traced = self.begin_get(key.as_bytes()).await?;
+        let outcome = self.read(caller, key, self.host.now() + LEADER_TIMEOUT).await?;
+        finish_get(traced, || outcome.clone());
+        Ok(outcome)
     }
 
     /// Executes a command.
@@ -332,13 +408,18 @@ impl StoreServer {
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {
+            let traced = self.begin_get(&[]).await.map_err(to_client_error)?;
             self.replica
                 .catch_up(self.host.now() + LEADER_TIMEOUT)
                 .await
                 .map_err(to_client_error)?;
             let requirement = Requirement::Operation(operation);
             return match self.with_store(|store| store.authorize(caller, requirement)) {
-                Ok(()) => Box::pin(self.scan(operation.clone(), None)).await,
+                Ok(()) => {
+                    let answer = Box::pin(self.scan(operation.clone(), None)).await?;
+                    finish_get(traced, || read_outcome(&answer, false));
+                    Ok(answer)
+                }
                 Err(error) => Ok(Err(error.into())),
             };
         }

@@ -79,6 +79,8 @@ pub struct Settings {
     pub audit: bool,
     /// The path of the trace, if one is written. `-INCARNATION.jsonl` is appended.
     pub trace: Option<PathBuf>,
+    /// The maximum total size of the trace's files. The oldest ones are deleted.
+    pub trace_bytes: u64,
 }
 
 impl Settings {
@@ -116,6 +118,7 @@ impl Settings {
             authority_key: None,
             audit: false,
             trace: None,
+            trace_bytes: 1 << 30,
         }
     }
 

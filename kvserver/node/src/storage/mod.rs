@@ -10,3 +10,4 @@ pub(crate) mod meter;
 pub(crate) mod origin;
 pub(crate) mod replay;
 pub(crate) mod stored_backup;
+pub(crate) mod trace_files;

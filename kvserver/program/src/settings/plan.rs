@@ -185,6 +185,7 @@ impl Settings {
         server.authority_key = self.path("security.authority-key");
         server.audit = self.is_on("log.audit");
         server.trace = self.path("storage.trace");
+        server.trace_bytes = self.value("storage.trace-size", values::parse_size);
     }
 
     fn log_settings(&self, me: Server) -> log::Settings {

@@ -91,7 +91,7 @@ const fn setting(
 }
 
 /// All settings, in the order of the manual.
-pub const SETTINGS: [Setting; 40] = [
+pub const SETTINGS: [Setting; 41] = [
     setting(
         "id",
         Kind::Id,
@@ -208,6 +208,12 @@ pub const SETTINGS: [Setting; 40] = [
         Kind::Path,
         "",
         "Write a trace for `cargo tracecheck` to files with this prefix",
+    ),
+    setting(
+        "storage.trace-size",
+        Kind::Size,
+        "1GiB",
+        "Maximum total size of this server's trace files, at least 64KiB. The oldest ones are deleted",
     ),
     setting(
         "history.max-age",

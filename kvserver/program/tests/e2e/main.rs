@@ -9,5 +9,6 @@ mod restore;
 #[path = "../program/support.rs"]
 mod support;
 mod tls;
+mod traces;
 #[cfg(unix)]
 mod upgrade;

@@ -294,6 +294,8 @@ impl Server {
         if settings.traced && !self.lost_data {
             self.trace = Some(NextTrace::new(&settings.folder, &self.name()));
             command.arg("--storage-trace").arg(settings.folder.join(self.name()));
+            // The judge needs the whole trace, however long the run is.
+            command.args(["--storage-trace-size", "1000GiB"]);
         }
         let log = File::options().create(true).append(true).open(self.log_path(settings))?;
         // Ctrl-C in the terminal is meant for this process, which stops the servers.

@@ -134,8 +134,9 @@ fn read(path: &Path, expected: &Header, records: &mut Vec<Record>) -> Result<()>
         Err(error) if error.is_cut() || error.line == 0 => return Ok(()),
         Err(error) => return Err(file_error(&error)),
     };
-    // Servers that joined later appear in only some of the traces.
-    if (Header { servers: expected.servers.clone(), ..header }) != *expected {
+    // Servers that joined later appear in only some of the traces, and only servers know the ID.
+    let run = RunId { seed: expected.run.seed, ..header.run };
+    if (Header { servers: expected.servers.clone(), run, ..header }) != *expected {
         return Err(file_error(
             &"its header differs from the clients' trace; it may be left over from an earlier \
             run",

@@ -6,7 +6,6 @@
 //! Invariant: a client is told that its request has no effect only if every attempt was refused.
 
 use super::{Outcome, RETRY_DELAY, Replica, to_not_accepted};
-use crate::replication::RequestId;
 use crate::replication::entry::{decode_entry, encode_entry};
 use crate::replication::error::RequestError;
 use crate::replication::log::Machine;
@@ -16,6 +15,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use labrpc::{LocalBoxFuture, context};
 use raft::core::{Index, Term};
+use raftlab_types::KvOutcome;
 use serde_bytes::ByteBuf;
 use std::future::poll_fn;
 use std::task::Poll;
@@ -96,13 +96,10 @@ impl<M: Machine> Replica<M> {
         deadline: Duration,
     ) -> Outcome<M::Answer> {
         let (outcome, receiver) = oneshot::channel();
-        let registration = {
+        let (registration, traced) = {
             let state = &mut *self.state.borrow_mut();
-            state.last_number += 1;
-            let number = state.last_number;
-            let answered_below = state.waiters.keys().next().copied().unwrap_or(number);
-            let id =
-                RequestId { server: self.me.0, start: state.incarnation, number, answered_below };
+            let id = state.next_request_id(self.me);
+            let number = id.number;
             let entry = encode_entry(&id, command);
 
             let waiter = Waiter {
@@ -114,14 +111,23 @@ impl<M: Machine> Replica<M> {
                 deadline,
             };
             state.waiters.insert(number, waiter);
-            Registration { replica: self, number }
+            (Registration { replica: self, number }, self.trace_put(&id, command))
         };
 
         // Sending fails if the server has stopped.
         if self.proposals.send(registration.number).is_err() {
             return Outcome::Failed(RequestError::NoLeader);
         }
-        receiver.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
+        let outcome = receiver.await.unwrap_or(Outcome::Failed(RequestError::Unknown));
+
+        if let Some((mut traced, tracer)) = traced.zip(self.tracer.get()) {
+            traced.outcome = match &outcome {
+                Outcome::Answer(answer) => (tracer.outcome)(answer),
+                Outcome::Failed(RequestError::Unknown) => KvOutcome::Unknown {},
+                Outcome::Failed(_) | Outcome::Outdated => KvOutcome::Failed {},
+            };
+        }
+        outcome
     }
 
     /// Starts the task that proposes the queued requests, and retries or ends those that get no
@@ -253,6 +259,7 @@ impl<M: Machine> Replica<M> {
 
     /// Asks the leader to append these entries. A result that is missing is unknown.
     async fn propose(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
+        self.trace_forwards(&entries);
         match self.leader() {
             _ if entries.is_empty() => Vec::new(),
             Ok(None) => self.append(entries).await,

@@ -1,0 +1,160 @@
+//! An operation that writes a trace, which `tracecheck` judges together with those of the servers.
+//!
+//! The client asks for a [`Reservation`] as for a [single write](Cluster::write_once), and appends
+//! [`REQUEST`] to its hello. The server then reserves an ID that no other client has had, and
+//! appends the header of its cluster's traces. Earlier versions ignore both additions.
+
+use crate::cluster::{Cluster, client_hello};
+use crate::handshake::{self, ClientExtension, Purpose};
+use crate::rotation::STATUS_TIMEOUT;
+use crate::single_write::{MAGIC, Reservation};
+use crate::store_client::Failure;
+use kvclient::{KvError, Patience};
+use labrpc::real::RealHost;
+use labrpc::schema::{Durability, Header, Node, Record, RunId, SCHEMA};
+use labrpc::{JsonLines, Sink, decode, encode, private, system};
+use portable_tokio::time::{Instant, sleep, timeout};
+use raftlab_types::{KvCall, KvOutcome, Server};
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The end of the extension of a client that writes a trace.
+pub const REQUEST: &[u8] = b"\xfftraced";
+
+/// Delay between retry rounds.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The cluster's name and ID, its initial members, and all known servers.
+type Description = (String, u64, Vec<Server>, Vec<Server>);
+
+/// Returns the header of a cluster's traces. `id` is 0 if the cluster's ID is not known.
+pub fn header(cluster: &str, id: u64, voters: Vec<Server>, servers: Vec<Server>) -> Header {
+    Header {
+        schema: SCHEMA,
+        run: RunId { name: cluster.to_owned(), seed: id },
+        kit: env!("CARGO_PKG_VERSION").to_owned(),
+        voters,
+        servers,
+        scripted: Vec::new(),
+        durability: Durability::Real,
+    }
+}
+
+/// Encodes the response to [`REQUEST`], which follows the reservation.
+pub fn encode_header(header: Header) -> Vec<u8> {
+    encode::<Description>(&(header.run.name, header.run.seed, header.voters, header.servers))
+}
+
+/// Returns the time since 1970 for a trace. `tracecheck` recognizes a real run by times after 2001,
+/// so a clock that has not been set counts from 2002.
+pub fn epoch() -> Duration {
+    const YEAR_2002: Duration = Duration::from_secs(1_009_843_200);
+
+    system::unix_time().max(YEAR_2002)
+}
+
+struct TraceFile {
+    lines: JsonLines<File>,
+    epoch: Duration,
+    opened_at: Instant,
+}
+
+impl Sink for TraceFile {
+    fn now_ns(&self) -> u64 {
+        u64::try_from((self.epoch + self.opened_at.elapsed()).as_nanos()).unwrap_or(u64::MAX)
+    }
+
+    fn take(&self, record: Record) {
+        self.lines.write(&record);
+    }
+
+    fn keeps(&self) -> bool {
+        true
+    }
+}
+
+impl Cluster {
+    /// Executes an operation at most once, as a new client that writes its trace to a new file in
+    /// `folder`.
+    ///
+    /// # Errors
+    /// Returns the outer error if no server accepts the client, or the trace cannot be written.
+    pub async fn operate_traced(
+        &self,
+        call: KvCall,
+        timeouts: Patience,
+        folder: &Path,
+    ) -> Result<Result<KvOutcome, KvError>, Failure> {
+        let (Reservation { lease, status }, header) = self.reserve_traced(timeouts).await?;
+        let members = self.locate(&status, STATUS_TIMEOUT).await;
+        let mut members: Vec<_> = members.iter().collect();
+        members.sort_by_key(|(server, _)| **server != status.server);
+
+        let node = Node::Client(lease.client_id);
+        let path = folder.join(format!("{node}-trace.jsonl"));
+        let trace_error = |error: io::Error, consequence: &str| {
+            let path = path.display();
+            Failure::Usage(format!("cannot write the trace {path}: {error}. {consequence}"))
+        };
+        let open = || {
+            private::create_dir_all(folder)?;
+            let file = private::options().write(true).create_new(true).open(&path)?;
+            let lines = JsonLines::new(file, &header)?;
+            let trace = Rc::new(TraceFile { lines, epoch: epoch(), opened_at: Instant::now() });
+            Ok((RealHost::recording_to(trace.clone(), node, 1)?, trace))
+        };
+        let (host, trace) = open().map_err(|error| trace_error(error, "Nothing was sent"))?;
+
+        // The ID is not given back, because a client number may start only once in a trace.
+        let mut client = self.client_with_host(host, &status, lease, members, timeouts);
+        let result = client.operate(call).await;
+        client.stop();
+
+        let consequence = "The operation was sent; read the key before you retry";
+        trace.lines.finish().map_err(|error| trace_error(error, consequence))?;
+        Ok(result)
+    }
+
+    /// Asks each server in turn, for as many rounds as the timeout allows.
+    async fn reserve_traced(&self, timeouts: Patience) -> Result<(Reservation, Header), Failure> {
+        let deadline = Instant::now() + timeouts.operation;
+        loop {
+            let mut reasons = Vec::new();
+            for (address, _) in self.nodes() {
+                match timeout(timeouts.attempt, self.request_reservation(address)).await {
+                    Ok(Ok(reserved)) => return Ok(reserved),
+                    Ok(Err(error)) => reasons.push(format!("{address}: {error}")),
+                    Err(_) => reasons.push(format!("{address}: handshake timed out")),
+                }
+            }
+
+            if Instant::now() + RETRY_DELAY >= deadline {
+                let reasons = reasons.join("; ");
+                return Err(Failure::Cluster(format!("cannot start a traced client: {reasons}")));
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn request_reservation(&self, address: &str) -> io::Result<(Reservation, Header)> {
+        let options = &self.options;
+        let hello = client_hello(Node::Client(0), Purpose::Node, options);
+        let extension =
+            ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
+        let extension = [&encode(&extension), REQUEST].concat();
+        let (socket, _) = system::connect(address).await?;
+        let (_, reply) = handshake::call(socket, &hello, &extension, options.tls.as_ref()).await?;
+        reply.answer.map_err(io::Error::other)?;
+
+        let reserved = reply.extension.strip_prefix(MAGIC);
+        let reserved = reserved.ok_or_else(|| io::Error::other("the server is not ready"))?;
+        let (reservation, (cluster, id, voters, servers)): (Reservation, Description) =
+            decode(reserved).map_err(|_| {
+                io::Error::other("the server runs an earlier version; upgrade it, or omit --trace")
+            })?;
+        Ok((reservation, header(&cluster, id, voters, servers)))
+    }
+}

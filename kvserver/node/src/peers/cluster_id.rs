@@ -1,0 +1,40 @@
+//! The number that distinguishes a cluster's traces from those of others with the same name.
+//!
+//! Decision: it is derived from the random disk ID of the first initial member, which the servers
+//! already exchange. Rejected: a number in the log, which clusters of earlier versions do not have.
+
+use crate::peers::address_book::Stage;
+use crate::peers::admission::Admission;
+use crate::storage::directory::DataDir;
+use labrpc::schema::Header;
+use std::io;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The file with that disk ID on a server that joined later, and may never meet the first member.
+const FILE: &str = "first-disk";
+
+/// Stores the disk ID of the first initial member.
+pub(crate) fn record_first_disk(dir: &DataDir, disk: u64) -> io::Result<()> {
+    dir.write(FILE, &format!("{disk:016x}\n"))
+}
+
+impl Admission {
+    /// Returns the cluster's ID, unless this server does not know it yet. It is never 0, and is
+    /// small enough for programs that read JSON numbers as floating point.
+    pub(crate) fn cluster_id(&self) -> Option<u64> {
+        let book = &self.address_book;
+        let first = book.initial_members.iter().min().filter(|_| book.stage() != Stage::New)?;
+        let stored = || u64::from_str_radix(book.dir.read(FILE).ok()??.trim_end(), 16).ok();
+        let known = self.disks.all(book.me()).get(first).map(|identity| identity.disk);
+
+        // A restored or recovered cluster may have the same disk, but has another internal name.
+        Some((xxh3_64_with_seed(book.cluster.as_bytes(), known.or_else(stored)?) >> 16) + 1)
+    }
+
+    /// Returns the header of the traces of this cluster, which is configured with this name.
+    pub(crate) fn trace_header(&self, cluster: &str) -> Header {
+        let book = &self.address_book;
+        let id = self.cluster_id().unwrap_or(0);
+        kv_cluster::trace::header(cluster, id, book.initial_members.clone(), book.servers())
+    }
+}
