@@ -11,6 +11,7 @@ mod merge;
 mod order;
 mod otlp;
 mod project;
+mod real;
 mod rules;
 mod schema;
 mod script;

@@ -5,7 +5,7 @@ use crate::script::{Script, s};
 use std::collections::BTreeMap;
 use tracecheck::schema::{Header, Node, Record, RunId, write_header, write_record};
 
-fn text<'a>(header: &Header, records: impl IntoIterator<Item = &'a Record>) -> String {
+pub(crate) fn text<'a>(header: &Header, records: impl IntoIterator<Item = &'a Record>) -> String {
     let mut out = Vec::new();
     write_header(header, &mut out);
     for record in records {
@@ -16,7 +16,7 @@ fn text<'a>(header: &Header, records: impl IntoIterator<Item = &'a Record>) -> S
 
 /// Writes one file per process: one for each incarnation of a server, and one for the controller
 /// and the network.
-fn split(cli: &Cli, script: &Script) -> Vec<String> {
+pub(crate) fn split(cli: &Cli, script: &Script) -> Vec<String> {
     let mut processes: BTreeMap<(Node, u32), Vec<&Record>> = BTreeMap::new();
     for record in &script.records {
         let node = if record.at.node == Node::Net { Node::Run } else { record.at.node };
@@ -37,7 +37,7 @@ fn merge(cli: &Cli, files: &[String], extra_args: &[&str]) -> CliOutput {
 
 /// s1 replicates an entry to s2 and commits it, is killed before writing a final record, and
 /// restarts. Then s2 becomes the leader.
-fn killed() -> Script {
+pub(crate) fn killed() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let mut script = Script::committed(&entries);
     script.heartbeat(1, 2, 1).learn_commit(2, 1, &entries[..1]).new_incarnation(s(1)).start(1);

@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use tracecheck_rules::Rule;
 
+/// The maximum number of files that the name of a run lists.
+const MAX_NAMES: usize = 12;
+
 #[derive(Parser)]
 pub struct Args {
     /// Traces to judge; `-` is standard input. The files of a real cluster, or their directory, are
@@ -131,7 +134,8 @@ fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Statu
 
 fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
-    let path = if merge { format!("{} merged", names.join(" + ")) } else { names.join(" + ") };
+    let names = if names.len() > MAX_NAMES { input::name_of_run(paths) } else { names.join(" + ") };
+    let path = if merge { format!("{names} merged") } else { names };
     let mut report = Report {
         path,
         paths: paths.to_vec(),

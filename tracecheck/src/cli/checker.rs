@@ -3,7 +3,7 @@
 use super::files::split_location;
 use crate::sequence::Sequencer;
 use crate::{LocatedViolation, Offline, Verdict, Verdicts, is_from_real_cluster};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use tracecheck_rules::{Rule, recorded};
 use tracecheck_schema::{Event, Header, Node, Record, Server, Stamp, Trace};
@@ -30,10 +30,10 @@ pub struct Checker {
     last_stamps: BTreeMap<Node, Stamp>,
     /// The first record of a file whose predecessor is missing.
     late_start: Option<Stamp>,
-    /// The incarnations that have records.
-    recorded: BTreeSet<(Node, u32)>,
-    /// The incarnations of servers whose records are named as causes.
-    cited: BTreeSet<(Node, u32)>,
+    /// The number of the last record of each incarnation.
+    recorded: BTreeMap<(Node, u32), u64>,
+    /// The highest number that a cause names, for each incarnation of a server.
+    cited: BTreeMap<(Node, u32), u64>,
     /// The records in causal order, if the run is a project's.
     project: Option<(Sequencer<()>, Vec<Record>)>,
 }
@@ -62,8 +62,8 @@ impl Checker {
             end: (0, 0),
             last_stamps: BTreeMap::new(),
             late_start: None,
-            recorded: BTreeSet::new(),
-            cited: BTreeSet::new(),
+            recorded: BTreeMap::new(),
+            cited: BTreeMap::new(),
             project: None,
         }
     }
@@ -96,9 +96,11 @@ impl Checker {
     /// Notes which parts of the run the files cover.
     fn note_coverage(&mut self, location: u64, record: &Record) {
         let at = record.at;
-        self.recorded.insert((at.node, at.inc));
-        let cause = record.cause.filter(|cause| cause.node.server().is_some());
-        self.cited.extend(cause.map(|cause| (cause.node, cause.inc)));
+        self.recorded.insert((at.node, at.inc), at.seq);
+        if let Some(cause) = record.cause.filter(|cause| cause.node.server().is_some()) {
+            let highest = self.cited.entry((cause.node, cause.inc)).or_default();
+            *highest = cause.seq.max(*highest);
+        }
 
         let last = self.last_stamps.insert(at.node, at);
         let (_, line) = split_location(location);
@@ -127,8 +129,11 @@ impl Checker {
         if let Some(at) = self.late_start {
             return Some(format!("the records of {} before {at} are missing", at.node));
         }
-        let (node, inc) = self.cited.difference(&self.recorded).next()?;
-        Some(format!("the file of {node} for incarnation {inc} is missing"))
+
+        // If one file is the whole run, a missing cause is damage, which T2 reports.
+        let is_missing = |(key, seq): &(&_, &u64)| self.recorded.get(key) < Some(seq);
+        let (&(node, inc), &seq) = self.cited.iter().find(is_missing).filter(|_| self.is_merged)?;
+        Some(format!("{} is missing; pass all files of {node}", Stamp { node, inc, seq }))
     }
 
     /// Returns the verdicts. `cut` means that the files could not be read to the end, and `rules`
