@@ -127,7 +127,9 @@ fn core_and_simulated_code_are_deterministic() {
             ban(name, text, &["HashMap", "HashSet", "Instant::now", "SystemTime"]);
         }
         // Only these files of the production server do not run in the simulation.
-        let is_real = |path: &str| ["node.rs", "node/thread.rs", "offline.rs"].contains(&path);
+        let is_real = |path: &str| {
+            ["node.rs", "node/thread.rs", "node/trace_files.rs", "offline.rs"].contains(&path)
+        };
         if name.strip_prefix("kvserver/node/src/").is_some_and(|path| !is_real(path)) {
             let (code, _) = text.split_once("#[cfg(test)]\nmod ").unwrap_or((text, ""));
             let banned_words = [

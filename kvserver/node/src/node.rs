@@ -1,6 +1,7 @@
 //! A server's thread, and its interface for other threads.
 
 mod thread;
+mod trace_files;
 
 use crate::error::StartError;
 use crate::settings::Settings;

@@ -14,11 +14,10 @@
 //! Rejected: having every server announce its address at every start, because with NAT, different
 //! peers reach a server at different addresses.
 
-use crate::peers::cluster_id::record_first_disk;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{
-    JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
+    FIRST_DISK_FILE, JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
 };
 use crate::storage::directory::DataDir;
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
@@ -245,7 +244,7 @@ impl AddressBook {
         if let Some(disk) = initial.as_ref().and_then(|initial| initial.first_disk)
             && settings.trace.is_some()
         {
-            record_first_disk(dir, disk)?;
+            dir.write(FIRST_DISK_FILE, &format!("{disk:016x}\n"))?;
         }
         // Last, because a server that finds this file does not ask for the addresses again.
         if initial.is_some() {

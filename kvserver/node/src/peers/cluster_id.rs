@@ -5,18 +5,9 @@
 
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
-use crate::storage::directory::DataDir;
+use crate::storage::cluster_files::FIRST_DISK_FILE;
 use labrpc::schema::Header;
-use std::io;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// The file with that disk ID on a server that joined later, and may never meet the first member.
-const FILE: &str = "first-disk";
-
-/// Stores the disk ID of the first initial member.
-pub(crate) fn record_first_disk(dir: &DataDir, disk: u64) -> io::Result<()> {
-    dir.write(FILE, &format!("{disk:016x}\n"))
-}
 
 impl Admission {
     /// Returns the cluster's ID, unless this server does not know it yet. It is never 0, and is
@@ -24,7 +15,8 @@ impl Admission {
     pub(crate) fn cluster_id(&self) -> Option<u64> {
         let book = &self.address_book;
         let first = book.initial_members.iter().min().filter(|_| book.stage() != Stage::New)?;
-        let stored = || u64::from_str_radix(book.dir.read(FILE).ok()??.trim_end(), 16).ok();
+        let stored =
+            || u64::from_str_radix(book.dir.read(FIRST_DISK_FILE).ok()??.trim_end(), 16).ok();
         let known = self.disks.all(book.me()).get(first).map(|identity| identity.disk);
 
         // A restored or recovered cluster may have the same disk, but has another internal name.

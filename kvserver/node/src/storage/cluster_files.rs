@@ -49,6 +49,9 @@ pub(crate) const OUTDATED_FILE: &str = "outdated";
 /// Exists until the cluster has added this server. A log cannot tell such a server from one that
 /// was removed.
 pub(crate) const JOINING_FILE: &str = "joining";
+/// Contains the disk ID of the first initial member, from which traces derive the cluster's ID. It
+/// exists on a traced server that joined later, and may therefore never meet that member.
+pub(crate) const FIRST_DISK_FILE: &str = "first-disk";
 /// The file that lists the initial members.
 const MEMBERS_FILE: &str = "members";
 /// The file that stores the internal name of a recovered cluster.
@@ -121,7 +124,7 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
-    ["places", "disks", "origin", "roster", OUTDATED_FILE, JOINING_FILE]
+    ["places", "disks", "origin", "roster", OUTDATED_FILE, JOINING_FILE, FIRST_DISK_FILE]
         .into_iter()
         .try_for_each(|name| dir.remove(name))
 }

@@ -10,4 +10,3 @@ pub(crate) mod meter;
 pub(crate) mod origin;
 pub(crate) mod replay;
 pub(crate) mod stored_backup;
-pub(crate) mod trace_files;

@@ -28,10 +28,12 @@ fn start(cluster: &mut Cluster, server: u8, options: &[&str]) {
     command.args(options).args([
         format!("--storage-trace=s{server}"),
         format!("--api-listen={}", cluster.http_address(server)),
-        format!("--etcd-listen={}", cluster.etcd_address(server)),
         "--storage-snapshot-size=1KiB".to_owned(),
         "--raft-election-timeout=1s".to_owned(),
     ]);
+    if !options.contains(&"--service=lab") {
+        command.arg(format!("--etcd-listen={}", cluster.etcd_address(server)));
+    }
     cluster.start_program(server, &mut command);
 }
 
@@ -227,6 +229,44 @@ fn clusters_with_the_same_name_are_separate_runs() {
     let (code, reports) = check(&[first, second]);
     assert_eq!((code, reports.len()), (0, 2), "{reports:?}");
     assert_eq!(check(&[Path::new("--merge"), first, second]).0, 2);
+}
+
+#[test]
+fn the_lab_service_passes_too() {
+    let mut cluster = Cluster::new(3);
+    (1..=3).for_each(|server| start(&mut cluster, server, &["--service=lab"]));
+    for server in 1..=3 {
+        use_http(&cluster, server);
+        use_kv(&cluster, server);
+        kv(&cluster, server, "--trace . append own x");
+        kv(&cluster, server, "--trace . get own");
+    }
+    (1..=3).for_each(|server| cluster.kill(server));
+    let (code, reports) = check(&[cluster.folder()]);
+    assert_eq!(code, 0, "{reports:?}");
+}
+
+/// The cluster's ID comes from the disk of s1, which s4 never meets.
+#[test]
+fn a_server_that_replaces_the_first_one_belongs_to_the_same_run() {
+    let mut cluster = start_cluster(3, &[]);
+    cluster.kill(1);
+    let mut command = command(built_program("kvserver"));
+    command.current_dir(cluster.folder()).args(
+        [
+            "run --id=s4 --cluster-replace=s1 --storage-trace=s4".to_owned(),
+            format!("--cluster-nodes=s4={}", cluster.address(4)),
+            format!("--cluster-join={}", cluster.address(2)),
+            format!("--api-listen={}", cluster.http_address(4)),
+        ]
+        .iter()
+        .flat_map(|options| options.split(' ')),
+    );
+    cluster.start_program(4, &mut command);
+    use_http(&cluster, 4);
+    (2..=4).for_each(|server| cluster.stop(server));
+    let (code, reports) = check(&[cluster.folder()]);
+    assert_eq!((code, reports.len()), (0, 1), "{reports:?}");
 }
 
 #[test]
