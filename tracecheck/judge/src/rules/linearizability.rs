@@ -78,12 +78,10 @@ impl Linearizability {
             }
         }
 
-        let doubt = if uses_clocks {
-            Some("the clients' clocks differ")
-        } else if cx.commits.at(1).next().is_none() {
+        let doubt = if cx.commits.at(1).next().is_none() {
             Some("the key had a value before the trace began")
         } else {
-            None
+            uses_clocks.then_some("the clients' clocks differ")
         };
         self.judge(cx, &history, doubt, tally);
     }
