@@ -147,6 +147,8 @@ fn protocol_phrase(event: &Event) -> Option<String> {
             Some(KitEvent::Settled) => "the test ends".to_owned(),
             Some(KitEvent::Gone { server }) => format!("✗ {server} is gone for good"),
             Some(KitEvent::Tracer { node, identity }) => format!("{node} is the tracer {identity}"),
+            Some(KitEvent::WriteExecuted { op, index, .. }) => format!("executes {op} at {index}"),
+            Some(KitEvent::KeyChanged { key }) => format!("changes {key}"),
             _ => format!("{name} {}", format_fields(fields)).trim().to_owned(),
         },
         Event::SpanStart { name, fields, .. } => {

@@ -16,7 +16,7 @@ fn check_demo(edit: impl Fn(String) -> String) -> CliOutput {
     let mut python = Command::new(testkit::program("python3"));
     python.arg(&demo).current_dir(demo.trim_end_matches("demo.py"));
     assert!(python.status().expect("Python runs").success());
-    cli.run(&["check", "--merge", "--quiet", "traces"])
+    cli.run(&["check", "--quiet", "traces"])
 }
 
 pub(crate) fn the_recorder_in_the_book_works() {

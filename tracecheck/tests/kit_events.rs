@@ -1,11 +1,11 @@
 //! The kit's additions to the trace format.
 
-use crate::script::s;
+use crate::script::{op, s};
 use serde_json::json;
 use tracecheck::schema::{Event, KitEvent, Node};
 
 /// One event of each kind, with its recorded body. Released traces contain these bytes.
-fn examples() -> [(KitEvent, &'static str); 6] {
+fn examples() -> [(KitEvent, &'static str); 8] {
     let (text, model) = ("Pop fails".to_owned(), "Queue".to_owned());
     [
         (
@@ -18,6 +18,14 @@ fn examples() -> [(KitEvent, &'static str); 6] {
         (
             KitEvent::Tracer { node: Node::Client(1), identity: "coord".to_owned() },
             r#""raftlab::tracer","fields":{"identity":"coord","node":"c1"}"#,
+        ),
+        (
+            KitEvent::WriteExecuted { op: op(3, 4), index: 5, operation: 6 },
+            r#""raftlab::write executed","fields":{"clientId":3,"index":5,"opId":4,"operation":6}"#,
+        ),
+        (
+            KitEvent::KeyChanged { key: "x".to_owned() },
+            r#""raftlab::key changed","fields":{"key":"x"}"#,
         ),
         (
             KitEvent::Operation { text, model, value: vec![1], invocation: Some(7) },

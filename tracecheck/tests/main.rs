@@ -14,6 +14,7 @@ mod other_formats;
 mod otlp;
 mod outages;
 mod project;
+mod real;
 mod recorders;
 mod rules;
 mod schema;

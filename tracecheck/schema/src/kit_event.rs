@@ -4,7 +4,7 @@
 //! - Reason: every released reader accepts them.
 //! - Rejected: new actions, because code that matches on all events would no longer compile.
 
-use crate::{Event, Fields, LEVEL_FIELD, Node, Server};
+use crate::{Event, Fields, Index, LEVEL_FIELD, Node, Op, Server};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -15,6 +15,8 @@ const GONE: &str = "raftlab::gone";
 const SETTLED: &str = "raftlab::settled";
 const RULES: &str = "raftlab::rules";
 const TRACER: &str = "raftlab::tracer";
+const WRITE_EXECUTED: &str = "raftlab::write executed";
+const KEY_CHANGED: &str = "raftlab::key changed";
 
 const MODEL_FIELD: &str = "raftlab::model";
 const VALUE_FIELD: &str = "raftlab::value";
@@ -35,6 +37,10 @@ pub enum KitEvent {
     Rules { rules: Value },
     /// The original name of a node in a DistributedClocks log.
     Tracer { node: Node, identity: String },
+    /// A real server executes a write without a client session, which it has accepted as `op`.
+    WriteExecuted { op: Op, index: Index, operation: u64 },
+    /// The entry of the next `StoreExecuted` has set or deleted this key.
+    KeyChanged { key: String },
     /// The invocation of an operation on a project's model, or the response if `invocation` is set.
     /// `text` is the event's name.
     Operation { text: String, model: String, value: Vec<u8>, invocation: Option<u64> },
@@ -96,6 +102,24 @@ impl KitEvent {
             fields: &[("node", "the node"), ("identity", "the tracer's TracerIdentity")],
         },
         KitEventKind {
+            name: WRITE_EXECUTED,
+            is_field: false,
+            description: "A real server executes a write that it has accepted without a client \
+                          session, such as an HTTP or etcd request.",
+            fields: &[
+                ("clientId", "the client number that the server gave the write"),
+                ("opId", "its operation number"),
+                ("index", "the index of its entry"),
+                ("operation", "the entry's hash"),
+            ],
+        },
+        KitEventKind {
+            name: KEY_CHANGED,
+            is_field: false,
+            description: "The entry of the next StoreExecuted has set or deleted a key.",
+            fields: &[("key", "the key")],
+        },
+        KitEventKind {
             name: MODEL_FIELD,
             is_field: true,
             description: "A client invokes an operation on a project's model, or receives its \
@@ -145,6 +169,16 @@ impl KitEvent {
                 let fields = vec![("node", node.to_string().into()), ("identity", identity.into())];
                 (TRACER.to_owned(), fields)
             }
+            KitEvent::WriteExecuted { op, index, operation } => {
+                let fields = vec![
+                    ("clientId", op.client_id.into()),
+                    ("opId", op.op_id.into()),
+                    ("index", index.into()),
+                    ("operation", operation.into()),
+                ];
+                (WRITE_EXECUTED.to_owned(), fields)
+            }
+            KitEvent::KeyChanged { key } => (KEY_CHANGED.to_owned(), vec![("key", key.into())]),
             KitEvent::Operation { text, model, value, invocation } => {
                 let mut fields = vec![(MODEL_FIELD, model.into()), (VALUE_FIELD, value.into())];
                 fields.extend(invocation.map(|seq| (INVOCATION_FIELD, seq.into())));
@@ -160,6 +194,7 @@ impl KitEvent {
     pub fn decode(event: &Event) -> Option<KitEvent> {
         let Event::Logged { name, fields, .. } = event else { return None };
         let text = |field: &str| fields.get(field)?.as_str();
+        let number = |field: &str| fields.get(field)?.as_u64();
         let servers = |field: &str| -> Option<Vec<Server>> {
             text(field)?.split_terminator(',').map(|name| name.parse().ok()).collect()
         };
@@ -177,6 +212,12 @@ impl KitEvent {
                 node: text("node")?.parse().ok()?,
                 identity: text("identity")?.to_owned(),
             },
+            WRITE_EXECUTED => KitEvent::WriteExecuted {
+                op: Op { client_id: number("clientId")?.try_into().ok()?, op_id: number("opId")? },
+                index: number("index")?,
+                operation: number("operation")?,
+            },
+            KEY_CHANGED => KitEvent::KeyChanged { key: text("key")?.to_owned() },
             _ => {
                 let model = text(MODEL_FIELD)?.to_owned();
                 // An operation with a damaged value must not vanish from the history.
@@ -185,7 +226,7 @@ impl KitEvent {
                     text: name.clone(),
                     model,
                     value: value.unwrap_or_default(),
-                    invocation: fields.get(INVOCATION_FIELD).and_then(Value::as_u64),
+                    invocation: number(INVOCATION_FIELD),
                 }
             }
         })

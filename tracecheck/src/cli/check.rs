@@ -1,9 +1,10 @@
-//! `tracecheck check`: judges each file as a separate run, or all files together as one run.
+//! `tracecheck check`: judges the files of each run together.
 
 use super::checker::{Checked, Checker};
 use super::files::{Files, Location, split_location};
 use super::input;
 use super::output::{Output, print_error};
+use super::runs::{self, Run};
 use super::verdict_table::{self, describe_coverage};
 use super::{Color, Status};
 use crate::columns::Margin;
@@ -20,9 +21,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use tracecheck_rules::Rule;
 
+/// The maximum number of files that the name of a run lists.
+const MAX_NAMES: usize = 12;
+
 #[derive(Parser)]
 pub struct Args {
-    /// Traces to judge; `-` is standard input.
+    /// Traces to judge; `-` is standard input. The files of a real cluster, or their directory, are
+    /// judged as one run if their headers identify it.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Judge all files as one run, with one file per process, or a directory of them. The headers
@@ -99,12 +104,14 @@ pub fn main(rules: Vec<Rule>) -> ExitCode {
 /// Runs the command. `rules` are those of the running program.
 pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    let runs: Vec<Vec<String>> = match args.merge {
-        true => vec![args.files.iter().flat_map(|path| input::traces_in(path)).collect()],
-        false => args.files.chunks(1).map(<[String]>::to_vec).collect(),
+    let runs = if args.merge {
+        let paths = args.files.iter().flat_map(|path| input::traces_in(path)).collect();
+        vec![Run { paths, is_merged: true }]
+    } else {
+        runs::group(&args.files)
     };
-    for paths in runs {
-        let report = judge(&paths, args.merge, rules);
+    for Run { paths, is_merged } in runs {
+        let report = judge(&paths, is_merged, rules);
         status = status.worst(report.status);
         if args.format == Format::Human {
             for message in report.notes.iter().chain(&report.problem) {
@@ -131,7 +138,8 @@ fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Statu
 
 fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
-    let path = if merge { format!("{} merged", names.join(" + ")) } else { names.join(" + ") };
+    let names = if names.len() > MAX_NAMES { input::name_of_run(paths) } else { names.join(" + ") };
+    let path = if merge { format!("{names} merged") } else { names };
     let mut report = Report {
         path,
         paths: paths.to_vec(),
@@ -147,6 +155,7 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
             return report;
         }
     };
+    files.ignore_real_clocks(&header);
     let mut checker = Checker::new(&header, files.declared_events().as_deref(), &paths[0], merge);
     let mut records = 0;
     let mut problem = None;

@@ -8,6 +8,7 @@ pub mod checker;
 pub mod files;
 pub mod input;
 pub mod output;
+mod runs;
 mod verdict_table;
 
 #[derive(Clone, Copy, clap::ValueEnum)]

@@ -17,7 +17,7 @@
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{
-    JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
+    FIRST_DISK_FILE, JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
 };
 use crate::storage::directory::DataDir;
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
@@ -83,6 +83,8 @@ pub(crate) struct InitialCluster {
     pub(crate) cluster: String,
     /// The service that the cluster runs.
     pub(crate) service: Service,
+    /// The disk ID of the first initial member, if another server has reported it.
+    pub(crate) first_disk: Option<u64>,
 }
 
 /// The initial members of the cluster, and the addresses of all servers.
@@ -239,6 +241,11 @@ impl AddressBook {
         };
 
         address_book.save()?;
+        if let Some(disk) = initial.as_ref().and_then(|initial| initial.first_disk)
+            && settings.trace.is_some()
+        {
+            dir.write(FIRST_DISK_FILE, &format!("{disk:016x}\n"))?;
+        }
         // Last, because a server that finds this file does not ask for the addresses again.
         if initial.is_some() {
             write_cluster(dir, &address_book.initial_members, service, new_name)?;

@@ -105,14 +105,15 @@ impl<'a> Trace<'a> {
         }
     }
 
-    /// Calls `on_record` with each record and its line, in file order. Returns a message if the
-    /// file ends in the middle of a line.
+    /// Calls `on_record` with each record and its line, in the judge's order. Returns a message
+    /// if the file ends in the middle of a line.
     pub(crate) fn for_each_record(
         &self,
         mut on_record: impl FnMut(u64, Record),
     ) -> Result<Option<String>, InputError> {
         if let Some(merged) = self.merged() {
-            let (_, mut files) = merged?;
+            let (header, mut files) = merged?;
+            files.ignore_real_clocks(&header);
             while let Some(next) = files.next_record() {
                 let (location, record) = next?;
                 on_record(location, record);
