@@ -30,9 +30,16 @@ pub struct Judge {
     cx: Context,
     /// The enabled rules, in catalogue order.
     active: Vec<ActiveRule>,
-    /// For each action, the indexes in `active` of the rules that need it.
-    rules_by_action: Vec<Vec<u8>>,
+    rules_by_action: Vec<Readers>,
     not_checked: Vec<NotChecked>,
+}
+
+/// The indexes in [`Judge::active`] of the rules that need one kind of event.
+#[derive(Clone, Default)]
+struct Readers {
+    all: Vec<u8>,
+    /// Those that need a record that has no clock and does not begin an incarnation.
+    ordinary: Vec<u8>,
 }
 
 struct ActiveRule {
@@ -51,13 +58,18 @@ impl ActiveRule {
         ActiveRule { info, scope, rule, groups: SortedMap::default(), tally: Tally::default() }
     }
 
-    fn observe(&mut self, cx: &Context, record: &Record) {
+    /// Returns whether this record completes the rule's first violation.
+    fn observe(&mut self, cx: &Context, record: &Record, is_in_sequence: bool) -> bool {
+        if self.tally.failure.is_some() || !(is_in_sequence || self.rule.sees_repeats()) {
+            return false;
+        }
         let rule = match (cx.group, self.scope) {
             (None, _) | (_, Scope::Run) => &mut self.rule,
             (Some(group), Scope::Cluster) => self.groups.get_or_insert_with(group, self.info.make),
-            (Some(_), Scope::Unsharded) => return,
+            (Some(_), Scope::Unsharded) => return false,
         };
         rule.observe(cx, record, &mut self.tally);
+        self.tally.failure.is_some()
     }
 
     fn finish(&mut self, cx: &mut Context, end: End) {
@@ -96,7 +108,7 @@ impl Judge {
     /// Removes one rule. An unknown ID has no effect.
     pub fn without(mut self, id: &str) -> Judge {
         self.active.retain(|active| active.info.id != id);
-        self.rules_by_action = index_by_action(&self.active);
+        self.rules_by_action = index_by_action(&self.active, &self.cx);
         self
     }
 
@@ -115,8 +127,9 @@ impl Judge {
 
     fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
         let active: Vec<ActiveRule> = infos.map(ActiveRule::new).collect();
-        let rules_by_action = index_by_action(&active);
-        Judge { cx: Context::new(header), rules_by_action, active, not_checked: Vec::new() }
+        let cx = Context::new(header);
+        let rules_by_action = index_by_action(&active, &cx);
+        Judge { cx, rules_by_action, active, not_checked: Vec::new() }
     }
 
     /// Creates the coverage of another recorder, before any of its records are known.
@@ -141,7 +154,7 @@ impl Judge {
             }
             self.active.push(active);
         }
-        self.rules_by_action = index_by_action(&self.active);
+        self.rules_by_action = index_by_action(&self.active, &self.cx);
     }
 
     /// Accepts causes that come after their effects, which is possible in a file.
@@ -160,18 +173,30 @@ impl Judge {
     /// are several, returns the first in catalogue order; [`Judge::finish`] returns all of them.
     pub fn observe(&mut self, record: &Record) -> Option<Violation> {
         let is_in_sequence = self.cx.observe(record);
+        let Judge { cx, active, rules_by_action, .. } = self;
+        let row = &rules_by_action[record.event.action() as usize];
+
         let mut first = None;
-        for &index in &self.rules_by_action[record.event.action() as usize] {
-            let active = &mut self.active[usize::from(index)];
-            if active.tally.failure.is_some() || !(is_in_sequence || active.rule.sees_repeats()) {
-                continue;
+        let is_ordinary = is_in_sequence && !cx.now.opens && record.clock.is_none();
+        if is_ordinary && cx.group.is_none() {
+            // Nearly every record takes this path, which decides how fast the judge is.
+            for &index in &row.ordinary {
+                let ActiveRule { rule, tally, .. } = &mut active[usize::from(index)];
+                if tally.failure.is_none() {
+                    rule.observe(cx, record, tally);
+                    if tally.failure.is_some() {
+                        first = first.or(Some(index));
+                    }
+                }
             }
-            active.observe(&self.cx, record);
-            if active.tally.failure.is_some() && first.is_none() {
-                first = Some(usize::from(index));
+        } else {
+            for &index in &row.all {
+                if active[usize::from(index)].observe(cx, record, is_in_sequence) {
+                    first = first.or(Some(index));
+                }
             }
         }
-        self.active[first?].violation()
+        active[usize::from(first?)].violation()
     }
 
     /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether
@@ -239,9 +264,9 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     }
 }
 
-fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
+fn index_by_action(active: &[ActiveRule], cx: &Context) -> Vec<Readers> {
     // `Action::ALL` is in discriminant order, and `observe` uses the discriminants as indexes.
-    let mut rows = vec![Vec::new(); Action::ALL.len()];
+    let mut rows = vec![Readers::default(); Action::ALL.len()];
     for (index, active) in active.iter().enumerate() {
         let index = u8::try_from(index).expect("there are fewer than 256 rules");
         let actions = match active.info.wants {
@@ -252,8 +277,12 @@ fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
         for action in actions {
             let row = &mut rows[*action as usize];
             // Output printed by student code never affects a verdict.
-            if *action != Action::Printed && row.last() != Some(&index) {
-                row.push(index);
+            if *action == Action::Printed || row.all.last() == Some(&index) {
+                continue;
+            }
+            row.all.push(index);
+            if active.rule.needs_ordinary_record(cx, *action) {
+                row.ordinary.push(index);
             }
         }
     }

@@ -110,6 +110,12 @@ pub(crate) trait Rule {
     /// Judges any obligations that were still open when the run ended.
     fn finish(&mut self, _cx: &Context, _end: End, _tally: &mut Tally) {}
 
+    /// Whether the rule needs a record of this kind that has no clock and does not begin an
+    /// incarnation. It only saves time: the rule may be passed such a record anyway.
+    fn needs_ordinary_record(&self, _cx: &Context, _action: Action) -> bool {
+        true
+    }
+
     /// Whether the rule also judges records with out-of-sequence stamps.
     fn sees_repeats(&self) -> bool {
         false

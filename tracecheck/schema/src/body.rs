@@ -3,7 +3,7 @@
 //! - Choice: fields are read and written one by one, with code for each type of field.
 //! - Reason: serde's derived code for every event took two thirds of this crate's build time.
 
-use serde::de::{DeserializeOwned, Deserializer, Error as _, IgnoredAny, MapAccess, Visitor};
+use serde::de::{DeserializeOwned, Deserializer, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Error, Result};
@@ -49,21 +49,27 @@ pub(crate) fn write(out: &mut Vec<u8>, fields: &[(&str, &dyn Value)]) -> Result<
 }
 
 /// The fields of an object, not parsed yet.
-pub(crate) struct Fields<'a>(Vec<(&'static str, &'a RawValue)>);
+pub(crate) struct Fields<'a>(Vec<(Key<'a>, &'a RawValue)>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        deserializer.deserialize_map(FieldsVisitor)
+    }
+}
 
 impl<'a> Fields<'a> {
-    /// Splits an object into its fields, and skips those that are not among `names`.
-    #[inline(never)]
-    pub(crate) fn split(body: &'a str, names: &'static [&'static str]) -> Result<Fields<'a>> {
-        serde_json::Deserializer::from_str(body).deserialize_map(FieldsVisitor(names))
-    }
-
     /// Parses a field. A missing field counts as `null`, which only optional fields accept.
     #[inline(never)]
-    pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
-        let value = self.0.iter().find(|(other, _)| *other == name).map(|(_, value)| value.get());
+    pub(crate) fn get<T: DeserializeOwned>(&mut self, name: &str) -> Result<T> {
+        let value = self.take(name);
         serde_json::from_str(value.unwrap_or("null"))
             .map_err(|error| field_error(name, value.and(Some(error))))
+    }
+
+    /// Removes a field, so that the next one is usually the first that is compared.
+    fn take(&mut self, name: &str) -> Option<&'a str> {
+        let index = self.0.iter().position(|(Key(key), _)| camel_case(name).eq(key.bytes()))?;
+        Some(self.0.remove(index).1.get())
     }
 }
 
@@ -78,7 +84,10 @@ fn field_error(name: &str, cause: Option<Error>) -> Error {
 #[derive(Deserialize)]
 struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
-struct FieldsVisitor(&'static [&'static str]);
+/// The most fields that an event has.
+const MAX_FIELDS: usize = 6;
+
+struct FieldsVisitor;
 
 impl<'a> Visitor<'a> for FieldsVisitor {
     type Value = Fields<'a>;
@@ -88,16 +97,13 @@ impl<'a> Visitor<'a> for FieldsVisitor {
     }
 
     fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> std::result::Result<Fields<'a>, A::Error> {
-        let mut fields = Vec::with_capacity(self.0.len());
+        let mut fields: Vec<(Key<'a>, _)> = Vec::with_capacity(MAX_FIELDS);
         while let Some(Key(key)) = map.next_key()? {
-            let Some(&name) = self.0.iter().find(|name| camel_case(name).eq(key.bytes())) else {
-                map.next_value::<IgnoredAny>()?;
-                continue;
-            };
-            if fields.iter().any(|(other, _)| *other == name) {
+            // Only the first few are compared, so that a huge object takes linear time.
+            if fields.iter().take(MAX_FIELDS).any(|(Key(other), _)| *other == key) {
                 return Err(A::Error::custom(format!("duplicate field `{key}`")));
             }
-            fields.push((name, map.next_value()?));
+            fields.push((Key(key), map.next_value()?));
         }
         Ok(Fields(fields))
     }

@@ -161,13 +161,9 @@ macro_rules! events {
             }
 
             /// Reads the fields of `action` from a JSON object.
-            pub(crate) fn read_body(action: Action, body: &str) -> serde_json::Result<Event> {
+            pub(crate) fn read_body(action: Action, mut body: body::Fields<'_>) -> serde_json::Result<Event> {
                 match action { $(
-                    Action::$name => {
-                        #[allow(unused_variables, reason = "some events have no fields")]
-                        let body = body::Fields::split(body, &[$( stringify!($field) ),*])?;
-                        Ok(Event::$name { $( $field: body.get(stringify!($field))? ),* })
-                    }
+                    Action::$name => Ok(Event::$name { $( $field: body.get(stringify!($field))? ),* })
                 ),* }
             }
         }

@@ -1,8 +1,7 @@
 //! Records as JSON lines: one object per line, starting with the header.
 
-use crate::{Action, Event, Header, Node, Record, SCHEMA, Stamp, State};
+use crate::{Action, Event, Header, Node, Record, SCHEMA, Stamp, State, body};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -58,7 +57,7 @@ struct Fields<'a> {
     #[serde(borrow)]
     action: Cow<'a, str>,
     #[serde(borrow)]
-    body: &'a RawValue,
+    body: body::Fields<'a>,
     state: Option<State>,
     cause: Option<Stamp>,
     vc: Option<Clock>,
@@ -168,7 +167,7 @@ pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
             action.trace().name()
         )));
     }
-    let event = Event::read_body(action, body.get()).map_err(explain)?;
+    let event = Event::read_body(action, body).map_err(explain)?;
     let clock = vc.map(|Clock(clock)| clock);
     Ok(Line::Record(Record { at: Stamp { node, inc, seq }, t_ns, event, state, cause, clock }))
 }

@@ -35,6 +35,7 @@ pub(crate) struct Clients {
 impl Clients {
     /// The store's own events count only if the run `is_real`, because simulated code can log
     /// anything.
+    #[inline]
     pub(super) fn observe(&mut self, record: &Record, is_real: bool) {
         match &record.event {
             Event::Invoke { op, call } if is_client(record.at.node, *op) => {

@@ -53,6 +53,7 @@ impl Members {
     }
 
     /// Stores the configuration that an event carries, or marks a configuration as committed.
+    #[inline]
     pub(super) fn observe(&mut self, event: &Event) {
         self.has_replaced_entry = false;
         match event {

@@ -103,6 +103,7 @@ impl ServerView {
 
     /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing
     /// that, with a state change.
+    #[inline]
     fn begin_step(&mut self, record: &Record) -> bool {
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {

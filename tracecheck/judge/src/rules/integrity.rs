@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::order::StampError;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::pluralize;
-use tracecheck_schema::{Event, Node, Record, Stamp};
+use tracecheck_schema::{Action, Event, Node, Record, Stamp};
 
 const EXPECTED: &str = "The trace should be complete and consistent. The recorder or the file is \
                         at fault, not the Raft implementation.";
@@ -190,6 +190,10 @@ be trusted.",
 struct Clocks;
 
 impl Rule for Clocks {
+    fn needs_ordinary_record(&self, _: &Context, _: Action) -> bool {
+        false
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(recorded) = &record.clock else { return };
         let computed_clock = cx.order.clock(record.at).unwrap_or_default();

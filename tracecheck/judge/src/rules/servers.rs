@@ -38,6 +38,10 @@ impl ServerStarts {
 }
 
 impl Rule for ServerStarts {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        action == Action::ServerStart || !cx.coverage.is_kit
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let started = matches!(record.event, Event::ServerStart { .. });
         let opens = self.opens(cx, record);
@@ -203,6 +207,11 @@ impl Candidacies {
 }
 
 impl Rule for Candidacies {
+    fn needs_ordinary_record(&self, cx: &Context, action: Action) -> bool {
+        let is_answer = matches!(action, Action::AppendConfirm | Action::AppendReject);
+        !is_answer || !cx.coverage.has(Action::Recv)
+    }
+
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if let Event::Crash { server_id } = record.event {
             *self.pending.get_mut(server_id) = None;
