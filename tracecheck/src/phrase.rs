@@ -30,7 +30,7 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
             format!("would vote for {candidate_server_id} t{term}")
         }
         Event::PreVoteReject { candidate_server_id, term, reason, .. } => {
-            format!("would not vote for {candidate_server_id} t{term}: {}", format_reason(*reason))
+            format!("would not vote for {candidate_server_id} t{term}{}", format_reason(*reason))
         }
         Event::Proposal { term, .. } => format!("candidate t{term}"),
         Event::VoteRequest { term, .. } => format!("requests votes t{term}"),
@@ -44,7 +44,7 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
             format!("refuses to vote for {candidate_server_id} t{term}")
         }
         Event::VoteReject { candidate_server_id, term, reason, .. } => {
-            format!("refuses to vote for {candidate_server_id} t{term}: {}", format_reason(*reason))
+            format!("refuses to vote for {candidate_server_id} t{term}{}", format_reason(*reason))
         }
         Event::ProposalAccepted { term, .. } => format!("won t{term}"),
         Event::ProposalRejected { term, .. } => format!("lost t{term}"),
@@ -351,14 +351,15 @@ fn format_link(verb: &str, from: Server, to: Server) -> String {
     format!("{verb}: {from} → {to}")
 }
 
+/// Returns the end of a refusal's phrase. Not every recorder states a reason.
 fn format_reason(reason: Option<RejectReason>) -> &'static str {
     match reason {
-        None => "no valid reason",
-        Some(RejectReason::HigherTerm) => "own term is higher",
-        Some(RejectReason::OtherVote) => "already voted",
-        Some(RejectReason::LogBehind) => "log is behind",
-        Some(RejectReason::LiveLeader) => "has a live leader",
-        Some(RejectReason::NotVoter) => "not a voter",
+        None => "",
+        Some(RejectReason::HigherTerm) => ": own term is higher",
+        Some(RejectReason::OtherVote) => ": already voted",
+        Some(RejectReason::LogBehind) => ": log is behind",
+        Some(RejectReason::LiveLeader) => ": has a live leader",
+        Some(RejectReason::NotVoter) => ": not a voter",
     }
 }
 

@@ -80,7 +80,7 @@ pub enum Problem {
     )]
     NotAHeader(String),
     /// The line is JSON, but not a record.
-    #[error("is not a record ({0}); the recorder uses a different schema, or the line was edited")]
+    #[error("is not a record ({0}); `tracecheck explain EVENT` lists the fields of an event")]
     NotARecord(String),
     /// This version does not support the action.
     #[error(

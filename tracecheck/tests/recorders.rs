@@ -1,9 +1,9 @@
 //! Traces that the kit did not write: what is checked, and what is reported as not checked.
 
 use crate::command::Cli;
-use crate::script::{Script, c, done, op, s};
-use tracecheck::schema::{Action, Event, Kind, Node, Record};
-use tracecheck::{Overall, Verdict, Verdicts, judge_text};
+use crate::script::{INITIAL_STATE, Script, c, done, op, s};
+use tracecheck::schema::{Action, Event, Kind, Node, Record, State};
+use tracecheck::{Offline, Overall, Verdict, Verdicts, judge_text};
 
 /// Returns the script as another recorder would have written it.
 fn foreign(script: &Script) -> Script {
@@ -159,6 +159,29 @@ fn a_recorder_may_log_its_own_events_before_a_start() {
     let logged = foreign(Script::of(3).emit(s(1), own.clone()).emit(s(1), own));
     assert_eq!(judge(&logged.clone().start(1).end().text()).overall(), Overall::Pass);
     assert_eq!(failed(&logged.clone().timeout(1).end().text()), ["S1"]);
+}
+
+#[test]
+fn a_reply_need_not_repeat_the_vote() {
+    let mut script = foreign(&Script::started(3).with_real_disks());
+    script.write_vote(3).campaign(1, 1).recv_vote(1, 2, 1).vote(2, 1, 1).confirm(2, 1, 1).sync(2);
+    script.send(2, Kind::VoteReply, 1, 1).recv(1, 2).wins(1, 1);
+    assert_eq!(judge(&script.end().text()).get("E4"), Some(&Verdict::Pass(1)));
+}
+
+#[test]
+fn lost_records_do_not_explain_a_lost_vote() {
+    let verdict_with = |restored: State| {
+        let mut script = Script::started(3).with_real_disks();
+        script.vote(2, 2, 1).write_vote(2).sync(2).restart(2, restored);
+        let mut judge = Offline::merging(&script.header);
+        for record in script.stopped().records {
+            judge.push(0, record);
+        }
+        judge.finish(false).0.get("L9").map(Verdict::word)
+    };
+    let verdicts = [1, 2, 3].map(|term| verdict_with(State { term, ..INITIAL_STATE }));
+    assert_eq!(verdicts, [Some("FAIL"), Some("FAIL"), Some("unknown")]);
 }
 
 #[test]

@@ -16,11 +16,12 @@ class Recorder:
                   "servers": servers, "voters": servers, "durability": "assumed"}
         print(json.dumps(header), file=self.file, flush=True)
 
-    def record(self, action: str, body: dict[str, Any], cause: Any = None) -> None:
-        """Adds an event to the current step. `cause` is the stamp in a received message."""
+    def record(self, action: str, body: dict[str, Any], cause: Any = None) -> dict[str, Any]:
+        """Adds an event to the step, and returns its stamp. `cause` is a received stamp."""
         self.stamp = {**self.stamp, "seq": self.stamp["seq"] + 1}
         event = {"t_ns": time.time_ns(), "action": action, "body": body, "cause": cause}
         self.step.append({**self.stamp, **event})
+        return self.stamp
 
     def end_step(self, state: dict[str, Any] | None = None) -> dict[str, Any]:
         """Writes the step's events. Returns the stamp for the messages that the step sends."""

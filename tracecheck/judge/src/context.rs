@@ -242,7 +242,11 @@ impl Context {
                     votes.push(Vote { voter: server, at: record.at, sent: None });
                 }
             }
-            Event::Send { kind: Kind::VoteReply, term, votes_for: Some(candidate), .. } => {
+            // Another recorder need not repeat in the message whether it grants the vote.
+            Event::Send { kind: Kind::VoteReply, term, to, votes_for, .. }
+                if votes_for.is_some() || !self.coverage.is_kit =>
+            {
+                let candidate = votes_for.unwrap_or(to);
                 let mut votes = self.votes.get_mut(&(term, candidate)).into_iter().flatten();
                 if let Some(vote) = votes.find(|vote| vote.voter == server) {
                     vote.sent.get_or_insert(record.at);

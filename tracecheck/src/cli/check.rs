@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use tracecheck_rules::Rule;
 
 /// The maximum number of files that the name of a run lists.
-const MAX_NAMES: usize = 12;
+const MAX_NAMES: usize = 3;
 
 #[derive(Parser)]
 pub struct Args {

@@ -19,14 +19,17 @@ pub(super) fn describe_coverage(verdicts: &Verdicts) -> String {
 pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     let mut vacuous = Vec::new();
-    let mut reasons = BTreeSet::new();
+    let mut also_unknown = Vec::new();
+    let mut causes = BTreeSet::new();
     for (info, verdict) in verdicts.iter() {
         match verdict {
             // A project's rule that was never triggered probably names the wrong event.
             _ if is_custom(info, is_project) => rows.push((info, verdict)),
             Verdict::Vacuous => vacuous.push(info.id),
-            // The kit's rules would bury those of a project.
-            Verdict::Unknown(reason) if is_project && !reasons.insert(reason) => {}
+            // The part after a semicolon only counts the rule's obligations.
+            Verdict::Unknown(reason) if !causes.insert(reason.split(';').next()) => {
+                also_unknown.push(info.id);
+            }
             _ => rows.push((info, verdict)),
         }
     }
@@ -35,8 +38,11 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
     for (info, verdict) in rows {
         print_row(info, verdict, is_custom(info, is_project), id_width, out)?;
     }
-    if !vacuous.is_empty() && !is_project {
-        out.line(&format!("  nothing to check: {}", vacuous.join(" ")))?;
+    // Most of the kit's rules have nothing to say about a project, and would bury its own.
+    for (title, ids) in [("also unknown", also_unknown), ("nothing to check", vacuous)] {
+        if !ids.is_empty() && !is_project {
+            out.line(&format!("  {title}: {}", ids.join(" ")))?;
+        }
     }
     print_not_checked(verdicts.not_checked(), out)
 }
@@ -64,7 +70,7 @@ fn print_row(
         // A command is not wrapped, so that it can be copied.
         out.paragraph(&head, &format!("{reason}:"))?;
         out.line(&format!("    cargo {command}"))
-    } else if is_custom || matches!(verdict, Verdict::Fail(_)) {
+    } else if is_custom || matches!(verdict, Verdict::Fail(_) | Verdict::Unknown(_)) {
         out.paragraph(&head, text)
     } else {
         let max_width = out.width.saturating_sub(head.chars().count());

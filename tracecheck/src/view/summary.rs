@@ -14,6 +14,8 @@ pub(super) struct Summary {
     held: usize,
     /// The total number of obligations that were met.
     obligations: u64,
+    /// The number of rules that need events which the recorder does not write.
+    not_checked: usize,
     broken: Vec<ViolatedRule>,
     /// Rules that could not be judged, with the reason.
     unknown: Vec<(&'static str, String)>,
@@ -82,6 +84,7 @@ impl Summary {
             overall,
             held: passed,
             obligations,
+            not_checked: verdicts.not_checked().len(),
             broken: violations.iter().map(to_violated_rule).collect(),
             unknown,
         }

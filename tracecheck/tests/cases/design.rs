@@ -228,7 +228,7 @@ fn confirmations() -> Cases {
             "the only reply is a rejection",
             rejects(&mut delivered(), 2, 1, 1).then(refuses).end(),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had confirmed it (s1); a quorum is 2.",
-            &["s1#14 committed"],
+            &["s2#7 a rejection, which does not count", "s1#14 committed"],
         )
         .fail(
             "only an earlier entry is confirmed",
@@ -240,7 +240,7 @@ fn confirmations() -> Cases {
                 script.reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, &second).end()
             },
             "s1 committed entry 2 in term 1 when 1 of 3 servers had confirmed it (s1); a quorum is 2.",
-            &["s2#7 confirms entries up to 1", "s1#19 committed"],
+            &["s2#7 confirms entries up to 1, but entry 2 is needed", "s1#19 committed"],
         )
         .pass("one confirmation covers two entries", Script::committed(&[FIRST[0], (2, 1, 12)]).end(), 2)
         .pass("an installed snapshot", {

@@ -91,6 +91,12 @@ fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
     Err(description)
 }
 
+/// Whether a term or a vote has been taken back, which no correct write does.
+fn takes_back_vote(before: &Image, after: &Image) -> bool {
+    let ((old_term, old_vote), (term, vote)) = (before.vote, after.vote);
+    term < old_term || term == old_term && old_vote.is_some() && vote != old_vote
+}
+
 impl Restarts {
     /// Judges what was on the disk of a new incarnation.
     fn judge_restore(
@@ -117,10 +123,12 @@ impl Restarts {
         }
 
         if let Err((before, actual)) = compare(old, restored) {
-            if cx.lost_tails && cx.describe_missing_from(server).is_none() {
+            let may_be_written = cx.lost_tails && !takes_back_vote(&old.image, restored);
+            if may_be_written && cx.describe_missing_from(server).is_none() {
                 return tally.unknown(|| {
                     format!(
-                        "{server} may have lost its last records when it was killed before {start}"
+                        "{server} may have lost its last records when it was killed before \
+                         {start}: it restarted with {actual}, but its last sync had {before}"
                     )
                 });
             }

@@ -75,7 +75,10 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let verdict = match (verdicts.overall(), verdicts.failed().next()) {
         (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
-        (Overall::Pass, None) => "every rule held".to_owned(),
+        (Overall::Pass, None) => match verdicts.not_checked().len() {
+            0 => "every rule held".to_owned(),
+            count => format!("no rule was violated, and {count} were not checked"),
+        },
         (_, None) => "some rules could not be judged".to_owned(),
     };
     out.line(&format!("{display_path}: {} events, {verdict}", page.events))?;

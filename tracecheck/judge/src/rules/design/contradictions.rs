@@ -143,7 +143,8 @@ impl Consistent {
                 sent.term,
                 sent.to
             ),
-            "A Recv should have the same kind and term as the Send that it names as its cause.",
+            "The cause of a Recv should be the Send of that same message, with the same receiver, \
+             kind and term.",
         );
         Some(failure.shown_by(cause, "the message as it was sent"))
     }

@@ -211,6 +211,7 @@ term; committing an entry of an earlier term by counting its replicas (Figure 8)
     wants: Wants::Only(&[
         Action::AppendEntry,
         Action::AppendConfirm,
+        Action::AppendReject,
         Action::SnapshotInstalled,
         Action::CoordCommit,
     ]),
@@ -228,6 +229,8 @@ struct Replication {
     /// The lowest index at which it has sent an entry of its own term.
     first_own_index: Option<Index>,
     confirmations: PerServer<Progress>,
+    /// Each server's last AppendReject.
+    rejections: PerServer<Option<Stamp>>,
 }
 
 impl Replication {
@@ -249,7 +252,10 @@ impl Replication {
             if is_old { self.first_own_index.map(|own| own.max(index)) } else { Some(index) };
         let covers = |mark: &Mark| needed.is_some_and(|needed| mark.index >= needed);
 
-        let mut confirmed = ServerSet::from_slice(&[server]);
+        let mut confirmed = ServerSet::default();
+        if record.state.is_none_or(|state| state.last_term == term) {
+            confirmed.insert(server);
+        }
         for (follower, _) in self.known_at(cx, record.at).filter(|(_, mark)| covers(mark)) {
             confirmed.insert(follower);
         }
@@ -281,10 +287,37 @@ impl Replication {
                 "{server} should have waited until {required} servers had confirmed {subject}."
             ),
         );
-        let witnesses = self.known_at(cx, record.at);
-        Some(failure.shown_by_all(
-            witnesses.map(|(_, mark)| (mark.at, format!("confirms entries up to {}", mark.index))),
-        ))
+        Some(failure.shown_by_all(self.witnesses(cx, record.at, needed)))
+    }
+
+    /// Returns each server's last answers before the record `at`. `needed` is the index that they
+    /// had to confirm, if the leader has sent an entry of its own term.
+    fn witnesses(
+        &mut self,
+        cx: &Context,
+        at: Stamp,
+        needed: Option<Index>,
+    ) -> Vec<(Stamp, String)> {
+        let marks: Vec<(Server, Mark)> = self.known_at(cx, at).collect();
+        let mut witnesses = Vec::new();
+        for (_, Mark { index, at, .. }) in &marks {
+            let gap = match needed {
+                Some(needed) if needed > *index => format!(", but entry {needed} is needed"),
+                Some(_) => String::new(),
+                None => ", all of earlier terms".to_owned(),
+            };
+            witnesses.push((*at, format!("confirms entries up to {index}{gap}")));
+        }
+
+        for rejection in self.rejections.iter().flatten() {
+            let is_outdated = marks
+                .iter()
+                .any(|(_, mark)| mark.at.node == rejection.node && mark.at > *rejection);
+            if !is_outdated && cx.order.happens_before(*rejection, at) {
+                witnesses.push((*rejection, "a rejection, which does not count".to_owned()));
+            }
+        }
+        witnesses
     }
 }
 
@@ -304,6 +337,10 @@ impl Rule for CommitsConfirmed {
                 let Some(failure) = failure else { return tally.met() };
                 let failure = failure.shown_by(record.at, "committed");
                 return tally.fail_unless_missing(cx.missing(), "an AppendConfirm", failure);
+            }
+            Event::AppendReject { term, .. } => {
+                *self.terms.get_or_default(term).rejections.get_mut(server) = Some(record.at);
+                return;
             }
             Event::AppendConfirm { term, match_index, .. } => (term, match_index),
             // A leader counts replicas only for entries of its own term.
