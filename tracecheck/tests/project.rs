@@ -168,7 +168,7 @@ fn check(rules: [&[Rule]; 2], nodes: &[&str]) -> (i32, String) {
     let cli = Cli::new();
     let run = RunId { name: "tcp".to_owned(), seed: 0 };
     let (servers, scripted, voters) = (SERVERS.to_vec(), SERVERS.to_vec(), Vec::new());
-    let (kit, durability) = (String::new(), Durability::Real);
+    let (kit, durability) = (env!("CARGO_PKG_VERSION").to_owned(), Durability::Real);
     let header = Header { schema: SCHEMA, run, kit, servers, voters, scripted, durability };
     let write = |name: &&str| {
         let (mut bytes, node) = (Vec::new(), name.parse::<Node>().ok());
