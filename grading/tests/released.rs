@@ -1,5 +1,5 @@
-//! Checks that the source check accepts the solutions of all releases. The nightly checks also
-//! build and run them.
+//! Checks that the source check accepts the solutions of all releases, and the judge their correct
+//! traces. The nightly checks also build and run the solutions.
 
 use labs::forbidden::find_forbidden;
 use labs::git::Git;
@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     assert!(releases.len() >= 4, "COMPATIBILITY.md lists only these releases: {releases:?}");
     let test_for = |release: &'static str| -> testkit::Test {
         (
-            format!("the_solution_of_{release}_is_accepted"),
+            format!("the_solution_and_traces_of_{release}_are_accepted"),
             Box::new(move || assert_accepted(release)),
         )
     };
@@ -37,5 +37,15 @@ fn assert_accepted(release: &str) {
     for path in student_files.files() {
         let violations = find_forbidden(path, &show(path).expect("a listed file was released"));
         assert!(violations.is_empty(), "{path}: {}", violations[0]);
+    }
+
+    let demos =
+        git.run(&["ls-tree", "--name-only", release, "labs/demos/"]).expect("git lists them");
+    let traces: Vec<&str> = demos.lines().filter(|path| path.ends_with(".right.jsonl")).collect();
+    assert!(!traces.is_empty(), "{release} has no demos");
+    for path in traces {
+        let text = show(path).expect("a listed file was released");
+        let (_, verdicts) = tracecheck::judge_text(&text).expect("it is a trace");
+        assert_eq!(verdicts.overall(), tracecheck::Overall::Pass, "{path}: {verdicts:?}");
     }
 }

@@ -32,12 +32,12 @@ pub(crate) fn the_recorder_in_the_book_works() {
         (
             r#"s3.record("AppendConfirm""#,
             r#"s3.record("AppendReject""#,
-            "R6: s1 committed entry 1 in term 1 when 1 of 3 servers had confirmed it (s1)",
+            "DS6: s1 committed entry 1 in term 1 when 1 of 3 servers had confirmed it (s1)",
         ),
         (
             r#""operation": 42"#,
             r#""operation": 43"#,
-            "R9: s1 committed entry 1 of term 1, but entry 1 in the leader's AppendEntry has a \
+            "DS9: s1 committed entry 1 of term 1, but entry 1 in the leader's AppendEntry has a \
              different operation.",
         ),
     ] {

@@ -61,10 +61,10 @@ fn recorded_failures_are_reported_unless_a_rule_is_violated() {
         verdicts.failed().map(ToString::to_string).collect::<Vec<_>>()
     };
     assert_eq!(violations_of(&script), ["run: There is no leader."]);
-    // As in the test's report, the failure comes before a violation of an R rule.
+    // As in the test's report, the failure comes before a violation of a DS rule.
     script.record(1, Event::ServerFail { server_id: s(1) });
     let violations = violations_of(&script);
-    assert_eq!(violations, ["run: There is no leader.", "R7: s1 recorded ServerFail for itself."]);
+    assert_eq!(violations, ["run: There is no leader.", "DS7: s1 recorded ServerFail for itself."]);
     script.elected(1, 1);
     assert!(violations_of(&script)[0].starts_with("E6: "));
 }
@@ -89,7 +89,7 @@ fn each_rule_keeps_its_first_violation() {
     let verdicts = judge.finish(End::Stopped);
     assert_eq!(
         verdicts.failed().map(|violation| violation.rule.id).collect::<Vec<_>>(),
-        ["S3", "E6", "R3"]
+        ["S3", "E6", "DS3"]
     );
 }
 

@@ -66,19 +66,19 @@ fn only_another_recorder_may_omit_events() {
             (verdicts.get("L3"), missing_for(&verdicts, "L3")),
             (None, Some(vec!["LogWrite"]))
         );
-        assert_eq!(verdicts.get("R6"), Some(&Verdict::Pass(1)));
+        assert_eq!(verdicts.get("DS6"), Some(&Verdict::Pass(1)));
     }
 }
 
 #[test]
 fn the_events_of_the_design_are_expected_unless_the_header_lists_others() {
     let script = foreign(&without(&committed(), &[Action::AppendConfirm]));
-    assert_eq!(failed(&script.text()), ["R6"]);
-    assert_eq!(failed(&declaring(&script, r#"["AppendConfirm"]"#)), ["R6"]);
+    assert_eq!(failed(&script.text()), ["DS6"]);
+    assert_eq!(failed(&declaring(&script, r#"["AppendConfirm"]"#)), ["DS6"]);
 
     let verdicts = judge(&declaring(&script, r#"["ServerStart"]"#));
     assert_eq!(verdicts.overall(), Overall::Pass);
-    assert_eq!(missing_for(&verdicts, "R6"), Some(vec!["AppendConfirm"]));
+    assert_eq!(missing_for(&verdicts, "DS6"), Some(vec!["AppendConfirm"]));
     // An event that is listed counts as recorded, even if it never occurs.
     let script = foreign(&without(&committed(), &[Action::LogWrite]));
     assert!(failed(&declaring(&script, r#"["LogWrite"]"#)).contains(&"L3"));
@@ -97,7 +97,7 @@ fn the_sentences_of_the_design_need_no_state() {
     assert_eq!(failed(&stateless(&alone).text()), ["E4"]);
     let mut deposed = Script::with_leader();
     deposed.campaign(2, 2).grant(2, 1, 2).append(1, 3, 1, (0, 0), &[]);
-    assert_eq!(failed(&stateless(&deposed.end()).text()), ["R5"]);
+    assert_eq!(failed(&stateless(&deposed.end()).text()), ["DS5"]);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn an_entry_of_an_earlier_term_is_not_committed_by_its_confirmations() {
         script.replicate(1, 2, 2, (0, 0), replicated).commit(1, 2, &old);
         failed(&stateless(&without(&script.end(), &[Action::LogWrite])).text())
     };
-    assert_eq!(commit_after(&old), ["R6"]);
+    assert_eq!(commit_after(&old), ["DS6"]);
     assert_eq!(commit_after(&[old[0], own[0]]), [""; 0]);
 }
 
@@ -182,6 +182,19 @@ fn lost_records_do_not_explain_a_lost_vote() {
     };
     let verdicts = [1, 2, 3].map(|term| verdict_with(State { term, ..INITIAL_STATE }));
     assert_eq!(verdicts, [Some("FAIL"), Some("FAIL"), Some("unknown")]);
+}
+
+#[test]
+fn without_recv_events_a_cause_marks_a_delivery() {
+    let violations = |second_has_cause: bool| {
+        let mut script = stateless(&Script::with_leader());
+        let sent = script.append_record(1, 2, 1, (0, 0), &[]).last().at;
+        script.push(s(2), Event::AppendReject { to: s(1), term: 1 }, None, Some(sent)).joining(2);
+        let confirm = Event::AppendConfirm { to: s(1), term: 1, match_index: 0 };
+        script.push(s(2), confirm, None, second_has_cause.then_some(sent));
+        failed(&stateless(&without(&script.end(), &[Action::Recv, Action::Send])).text())
+    };
+    assert_eq!((violations(true), violations(false)), (vec![], vec!["DS4"]));
 }
 
 #[test]

@@ -88,12 +88,12 @@ fn online_and_offline_verdicts_agree() {
 const OVERLAPPING_RULES: [(&str, &str); 5] =
     [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11"), ("E4", "M2")];
 
-/// The R rules check the design's events against each other, so they also notice many bugs that
+/// The DS rules check the design's events against each other, so they also notice many bugs that
 /// another rule explains.
 fn restates(other: &str, rule: &str) -> bool {
     other != rule
-        && other.starts_with('R')
-        && (!rule.starts_with('R') || (rule, other) == ("R5", "R6"))
+        && other.starts_with("DS")
+        && (!rule.starts_with("DS") || (rule, other) == ("DS5", "DS6"))
 }
 
 /// A failing trace violates only its own rule.

@@ -85,13 +85,16 @@ struct Names {
 
 impl Names {
     fn from_files(files: &Files) -> Names {
-        let is_source =
-            |path: &str| [".rs", ".sh", ".yaml", ".yml"].iter().any(|end| path.ends_with(end));
+        let is_source = |path: &str| {
+            [".py", ".rs", ".sh", ".yaml", ".yml"].iter().any(|end| path.ends_with(end))
+        };
         let sources = files
             .iter()
             .filter(|(path, _)| is_source(path) && !path.starts_with("grading/tests/book"));
         let texts = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes).into_owned());
+        // The names of a trace's fields are derived from those in the sources.
         let words = texts
+            .chain([tracecheck::reference::json_schema().to_string()])
             .flat_map(|text| page::identifiers(&text).map(str::to_owned).collect::<Vec<_>>())
             .collect();
         let manifests = files.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));

@@ -22,7 +22,8 @@ fn only_the_faulty_implementation_breaks_the_rule() {
         let broken = faulty.broken_rule.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
         assert_eq!(
-            faulty.verdicts.failed().count(),
+            // The DS rules restate some of the others.
+            faulty.verdicts.failed().filter(|other| !other.rule.id.starts_with("DS")).count(),
             1,
             "{}: not exactly one broken rule",
             files.name

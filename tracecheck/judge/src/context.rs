@@ -398,6 +398,12 @@ impl Context {
         self.servers.get(server).map(|view| view.step).unwrap_or_default()
     }
 
+    /// Whether a message may have arrived at a server after this record of it.
+    pub(crate) fn has_arrival_since(&self, at: Stamp) -> bool {
+        let view = at.node.server().and_then(|server| self.servers.get(server));
+        view.and_then(|view| view.last_arrival).is_some_and(|arrival| arrival > at)
+    }
+
     pub(crate) fn replica(&self, server: Server) -> Option<&Replica> {
         self.replicas.get(server)
     }

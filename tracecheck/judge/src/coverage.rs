@@ -3,7 +3,6 @@
 //! The kit records everything, so in its traces the absence of an event is evidence. Another
 //! recorder may omit a kind of event altogether. A rule that needs it is then not checked.
 
-use crate::rule::RuleInfo;
 use tracecheck_schema::{Action, Event, Kind, Record, Trace};
 
 /// The kinds of events that a trace records.
@@ -21,16 +20,6 @@ pub(crate) struct Coverage {
     has_membership_changes: bool,
     /// Whether the header says that a crash can lose writes.
     has_real_disks: bool,
-}
-
-/// A rule that was not checked, because the trace's recorder does not write what it needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct NotChecked {
-    /// The rule.
-    pub rule: &'static RuleInfo,
-    /// The names of the missing events, and `state` if records have no state.
-    pub missing: Vec<&'static str>,
 }
 
 /// Something that a rule needs.
@@ -58,14 +47,14 @@ fn needs(id: &str) -> &'static [Need] {
     match id {
         "S1" => &[Events(&[A::ServerStart])],
         "S2" => &[Events(&[A::ServerJoining])],
-        "S3" | "R1" => &[Events(&[A::CoordFail, A::Proposal]), Voters],
+        "S3" | "DS1" => &[Events(&[A::CoordFail, A::Proposal]), Voters],
         "C1" => &[Events(&[A::SystemReady, A::ServerJoined, A::CoordElected]), Voters],
-        "C2" | "R8" => &[States],
+        "C2" | "DS8" => &[States],
         "E1" => &[Events(&[A::Proposal]), States, Disks],
         "E2" => &[Events(&[A::VoteRequest])],
         "E3" => &[Events(&[A::VoteConfirm]), Disks],
         "E4" => &[Events(&[A::VoteConfirm]), Voters],
-        "E5" | "E6" | "R5" => &[Events(&[A::CoordElected])],
+        "E5" | "E6" | "DS5" => &[Events(&[A::CoordElected])],
         "E7" => &[Events(&[A::VoteRequest, A::VoteConfirm]), States],
         "E8" | "E9" => &[Events(&[A::Recv, A::VoteReject, A::CoordFail]), States],
         "E10" => &[Events(&[A::Recv, A::VoteRequest, A::VoteConfirm]), States, Voters],
@@ -105,24 +94,19 @@ fn needs(id: &str) -> &'static [Need] {
         "K5" => &[Events(&[A::Invoke, A::Executed, A::Apply]), Logs],
         "K6" | "K7" => &[Events(&[A::Invoke, A::Return])],
         "G1" | "G2" | "G3" | "G4" | "G5" | "G6" => &[Events(&[A::LayoutStored, A::ShardState])],
-        "R2" => &[Events(&[A::Proposal, A::VoteConfirm]), Voters],
-        "R3" => &[Events(&[A::Proposal])],
-        "R4" => &[Events(&[A::AppendEntry])],
-        "R6" => &[Events(&[A::AppendEntry, A::AppendConfirm]), Voters],
+        "DS2" => &[Events(&[A::Proposal, A::VoteConfirm]), Voters],
+        "DS3" => &[Events(&[A::Proposal])],
+        "DS4" => &[Events(&[A::AppendEntry])],
+        "DS6" => &[Events(&[A::AppendEntry, A::AppendConfirm]), Voters],
         _ => &[],
     }
 }
 
-impl RuleInfo {
-    /// Whether the rule reads events of this kind.
-    pub fn reads(&self, action: Action) -> bool {
-        let is_needed = |need: &Need| {
-            !matches!(need, Need::States) && Coverage::KIT.events_for(*need).contains(&action)
-        };
-        self.events().is_empty()
-            || self.events().contains(&action)
-            || needs(self.id).iter().any(is_needed)
-    }
+/// Whether the rule with this ID needs events of this kind, in a run without restarts, snapshots
+/// and membership changes.
+pub(crate) fn is_needed(id: &str, action: Action) -> bool {
+    let mut needs = needs(id).iter().filter(|need| !matches!(need, Need::States));
+    needs.any(|need| Coverage::KIT.events_for(*need).contains(&action))
 }
 
 const fn bit(action: Action) -> u128 {
@@ -192,8 +176,8 @@ impl Coverage {
     }
 
     /// Returns the names of what a rule needs, but the trace does not record.
-    pub(crate) fn missing_for(&self, rule: &RuleInfo) -> Vec<&'static str> {
-        let needs = needs(rule.id);
+    pub(crate) fn missing_for(&self, id: &str) -> Vec<&'static str> {
+        let needs = needs(id);
         let needed: Vec<Action> = needs.iter().flat_map(|need| self.events_for(*need)).collect();
         let is_missing = |action: &&Action| needed.contains(action) && !self.has(**action);
         let mut missing: Vec<_> =

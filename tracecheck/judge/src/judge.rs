@@ -2,10 +2,10 @@
 //! verdicts.
 
 use crate::context::Context;
-use crate::coverage::{Coverage, NotChecked};
+use crate::coverage::Coverage;
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
 use crate::rules::{UnknownRule, design, rules};
-use crate::verdict::{Verdict, Verdicts, Violation};
+use crate::verdict::{NotChecked, Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
 use raftlab_types::sorted::SortedMap;
 use std::cell::RefCell;
@@ -143,7 +143,7 @@ impl Judge {
         self.cx.real_disks &= coverage.shows_disks();
 
         for mut active in std::mem::take(&mut self.active) {
-            let missing = coverage.missing_for(active.info);
+            let missing = coverage.missing_for(active.info.id);
             if !missing.is_empty() {
                 self.not_checked.push(NotChecked { rule: active.info, missing });
                 continue;

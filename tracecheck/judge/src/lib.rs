@@ -25,9 +25,8 @@ pub mod sequence;
 pub mod wording;
 
 pub use context::{is_from_real_cluster, op_of, shards};
-pub use coverage::NotChecked;
 pub use judge::Judge;
 pub use offline::{LocatedViolation, Offline};
 pub use rule::{End, RuleInfo, Witness};
 pub use rules::{UnknownRule, rule, rules};
-pub use verdict::{Overall, Verdict, Verdicts, Violation};
+pub use verdict::{NotChecked, Overall, Verdict, Verdicts, Violation};

@@ -4,6 +4,7 @@
 //! [`Tally`]. Rules do not depend on each other or on timestamps.
 
 use crate::context::Context;
+use crate::coverage::is_needed;
 use std::fmt;
 use tracecheck_schema::{Action, Record, Stamp};
 
@@ -53,6 +54,11 @@ impl RuleInfo {
             Wants::Everything => &[],
             Wants::Only(actions) => actions,
         }
+    }
+
+    /// Whether the rule judges events of this kind, or relies on them.
+    pub fn reads(&self, action: Action) -> bool {
+        self.events().is_empty() || self.events().contains(&action) || is_needed(self.id, action)
     }
 }
 
@@ -186,7 +192,7 @@ impl Tally {
 const DATA_SAFETY_RULES: [&str; 31] = [
     "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9",
     "L10", "L11", "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7", "G1", "G2", "G4", "G5",
-    "R6",
+    "DS6",
 ];
 
 /// Whether a cluster that violates this rule can lose or corrupt acknowledged data.

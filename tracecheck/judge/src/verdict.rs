@@ -2,7 +2,6 @@
 //!
 //! Each verdict concerns one rule in one complete run. An unknown verdict is never a pass.
 
-use crate::coverage::NotChecked;
 use crate::rule::{Failure, RuleInfo, Witness, protects_data};
 use std::fmt;
 
@@ -59,6 +58,16 @@ impl Verdict {
             Verdict::Unknown(_) => "unknown",
         }
     }
+}
+
+/// A rule that was not checked, because the trace's recorder does not write what it needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NotChecked {
+    /// The rule.
+    pub rule: &'static RuleInfo,
+    /// The names of the missing events, and `state` if records have no state.
+    pub missing: Vec<&'static str>,
 }
 
 /// The verdicts of one run, in catalogue order.

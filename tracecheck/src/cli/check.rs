@@ -261,7 +261,13 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     }
 
     let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
+    let mut explained = BTreeSet::new();
     for violation in judgement.verdicts.failed() {
+        // A DS rule often restates what an earlier rule has found in the same record.
+        let is_new = explained.insert(violation.witnesses.last().map(|witness| witness.at));
+        if !is_new && violation.rule.id.starts_with("DS") {
+            continue;
+        }
         let location = judgement.location(violation).map(|location| report.file_and_line(location));
         let location =
             location.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));

@@ -1,4 +1,4 @@
-//! Cases for the design's sentences (R1 to R6), and for contradictions (R7 to R9).
+//! Cases for the design's sentences (DS1 to DS6), and for contradictions (DS7 to DS9).
 
 use super::Cases;
 use crate::script::{Entry, INITIAL_STATE, Script, c, s};
@@ -42,7 +42,7 @@ fn delivered() -> Script {
 
 fn timeouts() -> Cases {
     let started = || Script::started(3);
-    Cases::of("R1")
+    Cases::of("DS1")
         .fail(
             "two candidacies after one timeout",
             proposes(started().campaign(1, 1), 1, 2).end(),
@@ -68,7 +68,7 @@ fn timeouts() -> Cases {
 
 fn own_votes() -> Cases {
     let timed_out = || Script::started(3).timeout(1).clone();
-    Cases::of("R2")
+    Cases::of("DS2")
         .fail(
             "two votes",
             Script::started(3).campaign(1, 1).confirm(1, 1, 1).end(),
@@ -105,7 +105,7 @@ fn outcomes() -> Cases {
     };
     let granted = || Script::started(3).campaign(1, 1).grant(1, 2, 1).clone();
     let pre_vote = Event::PreVoteRequest { server_id: s(1), term: 2 };
-    Cases::of("R3")
+    Cases::of("DS3")
         .fail(
             "a winner gives up",
             gives_up(Script::with_leader().then(follows), 1, 1).end(),
@@ -142,7 +142,7 @@ fn outcomes() -> Cases {
 }
 
 fn answers() -> Cases {
-    Cases::of("R4")
+    Cases::of("DS4")
         .fail(
             "both answers",
             rejects(&mut delivered(), 2, 1, 1).agree(2, 1, 1, 1).end(),
@@ -178,7 +178,7 @@ fn answers() -> Cases {
 fn coordinators() -> Cases {
     let declare = || Event::ServerFail { server_id: s(3) };
     let replicated = || delivered().agree(2, 1, 1, 1).reply(2, 1, 1, 1).recv(1, 2).clone();
-    Cases::of("R5")
+    Cases::of("DS5")
         .fail(
             "leads without an election",
             Script::started(3).campaign(1, 1).leads(1).append(1, 2, 1, (0, 0), &[]).end(),
@@ -223,7 +223,7 @@ fn confirmations() -> Cases {
     let refuses = |script: &mut Script| {
         script.send(2, Kind::AppendReply, 1, 1).recv(1, 2).commit(1, 1, &FIRST);
     };
-    Cases::of("R6")
+    Cases::of("DS6")
         .fail(
             "the only reply is a rejection",
             rejects(&mut delivered(), 2, 1, 1).then(refuses).end(),
@@ -255,7 +255,7 @@ fn confirmations() -> Cases {
 fn nodes() -> Cases {
     let declare =
         |number| Script::with_leader().record(1, Event::ServerFail { server_id: s(number) }).end();
-    Cases::of("R7")
+    Cases::of("DS7")
         .fail(
             "another server's ID",
             Script::started(3).record(1, Event::ServerJoining { server_id: s(2) }).end(),
@@ -290,7 +290,7 @@ fn nodes() -> Cases {
 
 fn states() -> Cases {
     let requested = || Script::started(3).campaign(1, 1).recv_vote(1, 2, 1).clone();
-    Cases::of("R8")
+    Cases::of("DS8")
         .fail(
             "a vote for another candidate",
             requested().vote(2, 1, 3).confirm(2, 1, 1).end(),
@@ -332,7 +332,7 @@ fn contradictions() -> Cases {
         change(&mut script.last().event);
         script.end()
     };
-    Cases::of("R9")
+    Cases::of("DS9")
         .fail(
             "a message changes on its way",
             change_last(Script::with_leader().heartbeat(1, 2, 1), |event| {

@@ -126,8 +126,8 @@ pub(crate) fn all() -> Vec<Case> {
         reads::cases(),
         execution::cases(),
         linearizability::cases(),
-        identity::cases(),
         design::cases(),
+        identity::cases(),
     ];
     groups.into_iter().flatten().flat_map(|cases| cases.all).collect()
 }

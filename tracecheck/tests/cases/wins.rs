@@ -98,9 +98,9 @@ fn one_leader() -> Cases {
     let after_election = || Script::started(3).election(1, 2, 3).clone();
     Cases::of("E6")
         .fail("two leaders",
-            after_election().scripted(2).election(3, 2, 3).end(),
+            after_election().set(3, |state| (state.term, state.role) = (3, Role::Leader)).elected(3, 3).end(),
             "Term 3 has two leaders: s1 was elected first, then s3.",
-            &["s1#9 elected first", "s3#9 elected second"])
+            &["s1#9 elected first", "s3#2 elected second"])
         .fail("one leader twice", after_election().elected(1, 3).end(),
             "s1 was elected twice in term 3.",
             &["s1#9 elected first", "s1#10 elected second"])

@@ -29,7 +29,7 @@ pub(super) const HARMLESS: &[Harmless] = &[
     Harmless {
         events: "*",
         ways: "state.role state.votedFor state.commitIndex state.lastIndex state.lastTerm",
-        reason: "R8 compares these fields with the events that speak of them. Elsewhere, they decide \
+        reason: "DS8 compares these fields with the events that speak of them. Elsewhere, they decide \
                  nothing: votes, leadership, commits and logs are judged by their own events.",
     },
     Harmless {
@@ -53,7 +53,7 @@ pub(super) const HARMLESS: &[Harmless] = &[
     Harmless {
         events: "Send",
         ways: "kind term to votesFor matchIndex",
-        reason: "R9 compares a message that arrives with its Send, and D1 compares each promise with \
+        reason: "DS9 compares a message that arrives with its Send, and D1 compares each promise with \
                  the disk. What remains is a message that is lost, or promises only what is true.",
     },
     Harmless {
@@ -113,7 +113,7 @@ pub(super) const HARMLESS: &[Harmless] = &[
     Harmless {
         events: "Durable",
         ways: "term votedFor lastIndex lastTerm snapIndex repeat insert",
-        reason: "R9 refuses a sync that claims more than was written. One that claims less, or fits \
+        reason: "DS9 refuses a sync that claims more than was written. One that claims less, or fits \
                  no write, leaves fewer copies for L3 to count.",
     },
     Harmless {

@@ -52,6 +52,9 @@ pub(crate) struct ServerView {
     pub(crate) timeout: Option<Stamp>,
     /// The reply to a vote request or AppendEntries that was recorded in the current step.
     pub(crate) answered: Option<Stamp>,
+    /// The last record that may mark the arrival of a message: one with a cause, or one of the
+    /// recorder's own events.
+    pub(crate) last_arrival: Option<Stamp>,
     /// The last index that was delivered to the service, as an entry or in a snapshot.
     pub(crate) applied: Index,
     synced: bool,
@@ -64,6 +67,9 @@ impl ServerView {
         let begins_step = self.begin_step(record);
         let at = record.at;
         self.answered = self.answered.filter(|_| !begins_step);
+        if record.cause.is_some() || matches!(record.event, Event::Logged { .. }) {
+            self.last_arrival = Some(at);
+        }
 
         match record.event {
             Event::ServerStart { .. } => {

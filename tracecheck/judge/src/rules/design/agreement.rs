@@ -1,12 +1,12 @@
-//! Each event agrees with the node that records it (R7), and with that node's state (R8).
+//! Each event agrees with the node that records it (DS7), and with that node's state (DS8).
 
 use crate::context::Context;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{role_name, server_or_none};
 use tracecheck_schema::{Action, Event, Index, Record, Role, Server, State, Term};
 
-pub(crate) const R7: RuleInfo = RuleInfo {
-    id: "R7",
+pub(crate) const DS7: RuleInfo = RuleInfo {
+    id: "DS7",
     lab: "2A",
     sentence: "Raft's events are recorded by a server, and their serverId is that server. \
                ServerFail and AppendEntry are about another server of the cluster.",
@@ -15,7 +15,7 @@ pub(crate) const R7: RuleInfo = RuleInfo {
 The other rules attribute an event to the node that records it. An event that names a different server would be
 counted for the wrong one, and an event of a node that is not a server would not be judged at all.
 A common bug in a recorder is to swap serverId and candidateServerId in a vote.",
-    example: include_str!("../examples/R7.jsonl"),
+    example: include_str!("../examples/DS7.jsonl"),
     wants: Wants::Only(&[
         Action::ServerStart,
         Action::ServerJoining,
@@ -107,8 +107,8 @@ impl Rule for OwnEvents {
     }
 }
 
-pub(crate) const R8: RuleInfo = RuleInfo {
-    id: "R8",
+pub(crate) const DS8: RuleInfo = RuleInfo {
+    id: "DS8",
     lab: "2A",
     sentence: "An event agrees with the state that is recorded with it: with its term, role, vote, \
                log and commit index.",
@@ -118,7 +118,7 @@ Some rules read the fields of an event, and others read the state. If the two di
 its own half of the record. A vote, for example, must appear in both the VoteConfirm and votedFor.
 Common bugs: recording the state from before the step; granting a vote or confirming entries without updating
 the state.",
-    example: include_str!("../examples/R8.jsonl"),
+    example: include_str!("../examples/DS8.jsonl"),
     wants: Wants::Only(&[
         Action::Proposal,
         Action::VoteRequest,
@@ -199,7 +199,14 @@ fn find_mismatch(event: &Event, state: &State) -> Option<Mismatch> {
             Mismatch::Role
         }
         Event::CoordElected { .. } if !is_leader => Mismatch::Role,
-        Event::ProposalRejected { .. } | Event::CoordStepDown { .. } if is_leader => Mismatch::Role,
+        Event::VoteRequest { .. } if state.role == Role::Follower => Mismatch::Role,
+        Event::ProposalRejected { .. }
+        | Event::CoordStepDown { .. }
+        | Event::AppendConfirm { .. }
+            if is_leader =>
+        {
+            Mismatch::Role
+        }
         Event::VoteConfirm { candidate_server_id: to, .. } if state.voted_for != Some(to) => {
             Mismatch::Vote(to)
         }

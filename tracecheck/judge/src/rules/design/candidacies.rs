@@ -1,5 +1,5 @@
-//! A candidacy begins with a timeout (R1), includes the candidate's own vote (R2), and has one
-//! outcome (R3).
+//! A candidacy begins with a timeout (DS1), includes the candidate's own vote (DS2), and has one
+//! outcome (DS3).
 
 use crate::context::{Context, PerServer};
 use crate::quorum::ServerSet;
@@ -7,8 +7,8 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
 
-pub(crate) const R1: RuleInfo = RuleInfo {
-    id: "R1",
+pub(crate) const DS1: RuleInfo = RuleInfo {
+    id: "DS1",
     lab: "2A",
     sentence: "Each Proposal comes after a CoordFail of that server, unless the leader transfers \
                its leadership to it or it is the only voter.",
@@ -18,7 +18,7 @@ A server starts an election because its election timer fired, which it records a
 to at most one candidacy. An election that starts for any other reason may depose a working leader.
 Common bugs: starting the next election as soon as a vote is refused, instead of waiting for the timer; starting
 an election from the handler of another timer.",
-    example: include_str!("../examples/R1.jsonl"),
+    example: include_str!("../examples/DS1.jsonl"),
     wants: Wants::Only(&[Action::CoordFail, Action::Recv, Action::Proposal]),
     make: || Box::new(TimesOutFirst::default()),
 };
@@ -74,8 +74,8 @@ impl Rule for TimesOutFirst {
     }
 }
 
-pub(crate) const R2: RuleInfo = RuleInfo {
-    id: "R2",
+pub(crate) const DS2: RuleInfo = RuleInfo {
+    id: "DS2",
     lab: "2A",
     sentence: "A Proposal is followed by exactly one VoteConfirm of that server for itself, unless \
                it is not a voter, it crashes, or the run ends.",
@@ -85,7 +85,7 @@ pub(crate) const R2: RuleInfo = RuleInfo {
 A candidate votes for itself when it enters its new term. The vote counts towards its quorum, and keeps it from
 voting for another candidate in the same term. A second VoteConfirm would suggest that the vote counts twice.
 A common bug is to count the candidate's own vote without setting votedFor.",
-    example: include_str!("../examples/R2.jsonl"),
+    example: include_str!("../examples/DS2.jsonl"),
     wants: Wants::Only(&[
         Action::Proposal,
         Action::VoteConfirm,
@@ -183,8 +183,8 @@ impl Rule for VotesForItself {
     }
 }
 
-pub(crate) const R3: RuleInfo = RuleInfo {
-    id: "R3",
+pub(crate) const DS3: RuleInfo = RuleInfo {
+    id: "DS3",
     lab: "2A",
     sentence: "A Proposal has at most one outcome: ProposalAccepted and CoordElected if it wins, or \
                ProposalRejected if it does not. There is no outcome without a Proposal.",
@@ -194,7 +194,7 @@ A candidacy ends when the server wins, or when it gives up because of a timeout,
 leader that steps down later has still won, and records CoordStepDown instead of ProposalRejected.
 A candidate that has begun to ask for pre-votes again may still win with late votes for its current term.
 A common bug is to keep counting votes after becoming a follower.",
-    example: include_str!("../examples/R3.jsonl"),
+    example: include_str!("../examples/DS3.jsonl"),
     wants: Wants::Only(&[
         Action::Proposal,
         Action::PreVoteRequest,

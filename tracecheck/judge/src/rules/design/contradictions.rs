@@ -1,4 +1,4 @@
-//! Events that describe the same message, vote or entry agree with each other (R9).
+//! Events that describe the same message, vote or entry agree with each other (DS9).
 
 use crate::context::{Context, EntryLookup, PerServer, Slot};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -6,8 +6,8 @@ use crate::wording::{message_name, server_or_none};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
 
-pub(crate) const R9: RuleInfo = RuleInfo {
-    id: "R9",
+pub(crate) const DS9: RuleInfo = RuleInfo {
+    id: "DS9",
     lab: "2A",
     sentence: "Events agree with each other: a message arrives as it was sent, a vote is not both \
                granted and refused, entries have consecutive indexes, only what was written becomes \
@@ -18,7 +18,7 @@ Several events describe the same thing: a Send and its Recv describe one message
 and a CoordCommit describe one entry. The other rules each read one of them, and rely on the others to agree.
 Common bugs in a recorder: using the receiver's term in Recv; numbering entries from 0; computing the digest of an
 operation in two different ways.",
-    example: include_str!("../examples/R9.jsonl"),
+    example: include_str!("../examples/DS9.jsonl"),
     wants: Wants::Only(&[
         Action::Send,
         Action::Recv,
@@ -149,9 +149,10 @@ impl Consistent {
         Some(failure.shown_by(cause, "the message as it was sent"))
     }
 
-    /// Checks that an answer does not directly follow the opposite one without a new request.
+    /// Checks that an answer does not follow the opposite one without a new request.
     fn check_vote(
         &mut self,
+        cx: &Context,
         voter: Server,
         (candidate, term): (Server, Term),
         record: &Record,
@@ -160,9 +161,9 @@ impl Consistent {
         let previous = self.votes.get_mut(voter).replace((at, action, candidate, term));
         let (first, first_action, first_candidate, first_term) = previous?;
 
-        let is_next = first.inc == at.inc && first.seq + 1 == at.seq && record.cause.is_none();
-        if !is_next || (first_candidate, first_term) != (candidate, term) || first_action == action
-        {
+        let is_same_request =
+            (first_candidate, first_term) == (candidate, term) && !cx.has_arrival_since(first);
+        if !is_same_request || first_action == action {
             return None;
         }
         let failure = Failure::new(
@@ -218,7 +219,7 @@ impl Rule for Consistent {
             }
             Event::VoteConfirm { candidate_server_id, term, .. }
             | Event::VoteReject { candidate_server_id, term, .. } => {
-                self.check_vote(server, (candidate_server_id, term), record)
+                self.check_vote(cx, server, (candidate_server_id, term), record)
             }
             Event::AppendEntry { term, prev_index, ref entries, .. } => {
                 if !cx.coverage.shows_logs() {

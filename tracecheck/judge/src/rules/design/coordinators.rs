@@ -1,11 +1,11 @@
-//! Only an elected coordinator acts as one (R5).
+//! Only an elected coordinator acts as one (DS5).
 
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
 
-pub(crate) const R5: RuleInfo = RuleInfo {
-    id: "R5",
+pub(crate) const DS5: RuleInfo = RuleInfo {
+    id: "DS5",
     lab: "2A",
     sentence: "AppendEntry, CoordCommit, ServerFail and CoordStepDown are recorded only by the \
                coordinator: after its CoordElected for that term, and up to the step in which it \
@@ -16,7 +16,7 @@ The rules about elections judge a server when it records CoordElected. A server 
 that event would escape them. Leadership ends with a restart, a higher term, or a change of role.
 A follower records a commit that it has learned of as ServerCommit.
 A common bug is a heartbeat task that keeps running after the server has stepped down.",
-    example: include_str!("../examples/R5.jsonl"),
+    example: include_str!("../examples/DS5.jsonl"),
     wants: Wants::Only(&[
         Action::CoordElected,
         Action::Proposal,

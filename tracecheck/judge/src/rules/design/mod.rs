@@ -1,5 +1,5 @@
-//! The sentences of the course design that no other rule checks on the design's own events (R1 to
-//! R6), and the agreement of each event with its node, its state and other events (R7 to R9).
+//! The sentences of the course design that no other rule checks on the design's own events (DS1 to
+//! DS6), and the agreement of each event with its node, its state and other events (DS7 to DS9).
 //!
 //! The other rules trust the recorder. These do not, so they matter most for traces that the kit
 //! did not write. If a bug violates one of them and another rule, the other rule explains it
@@ -14,5 +14,5 @@ pub(crate) mod requests;
 
 /// Whether this is one of the rules of this module.
 pub(crate) fn is_design_rule(id: &str) -> bool {
-    id.starts_with('R')
+    id.starts_with("DS")
 }

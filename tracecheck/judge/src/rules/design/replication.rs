@@ -1,4 +1,4 @@
-//! Each answer belongs to an AppendEntry (R4), and a commit needs the answers of a quorum (R6).
+//! Each answer belongs to an AppendEntry (DS4), and a commit needs the answers of a quorum (DS6).
 
 use crate::context::{Context, PerServer};
 use crate::quorum::ServerSet;
@@ -42,8 +42,8 @@ fn last_index(prev_index: Index, entries: &[EntryId]) -> Index {
     prev_index.saturating_add(entries.len() as Index)
 }
 
-pub(crate) const R4: RuleInfo = RuleInfo {
-    id: "R4",
+pub(crate) const DS4: RuleInfo = RuleInfo {
+    id: "DS4",
     lab: "2A",
     sentence: "AppendConfirm and AppendReject answer an AppendEntry of that term that has arrived, \
                and confirm no entry beyond it. Each delivery has only one answer.",
@@ -53,7 +53,7 @@ Both events carry the term of the request, even if the server's own term is high
 is the request's prevIndex plus the number of its entries. A message that is delivered twice is answered twice.
 Common bugs: recording the server's own term in AppendReject; confirming the end of the follower's log instead of
 the end of the request; falling through to the success path after a rejection.",
-    example: include_str!("../examples/R4.jsonl"),
+    example: include_str!("../examples/DS4.jsonl"),
     wants: Wants::Only(&[
         Action::AppendEntry,
         Action::Recv,
@@ -138,7 +138,7 @@ impl Follower {
         let is_same_delivery = match cause {
             // The network may repeat a message, but the answer cannot change without a reason.
             Some(_) => is_next && cause == previous.cause && action != previous.action,
-            None => is_next || cx.coverage.has(Action::Recv),
+            None => !cx.has_arrival_since(previous.at) || cx.coverage.has(Action::Recv),
         };
         if !is_same_delivery {
             return None;
@@ -195,8 +195,8 @@ impl Rule for AnswersRequests {
     }
 }
 
-pub(crate) const R6: RuleInfo = RuleInfo {
-    id: "R6",
+pub(crate) const DS6: RuleInfo = RuleInfo {
+    id: "DS6",
     lab: "2B",
     sentence: "CoordCommit comes after AppendConfirm from a quorum, for that entry or a later one \
                of the coordinator's term. The coordinator counts itself.",
@@ -207,7 +207,7 @@ follower stored, but then rejected or never answered, does not count. A confirma
 and an installed snapshot confirms the entries that it covers.
 Common bugs: advancing matchIndex when a request is sent, or after a rejection; counting replies from an earlier
 term; committing an entry of an earlier term by counting its replicas (Figure 8).",
-    example: include_str!("../examples/R6.jsonl"),
+    example: include_str!("../examples/DS6.jsonl"),
     wants: Wants::Only(&[
         Action::AppendEntry,
         Action::AppendConfirm,

@@ -30,15 +30,23 @@ earlier term; treating half of the servers as a majority (2 of 4); counting refu
 struct WinsWithQuorum {
     /// The term of each server's last ProposalAccepted.
     accepted: PerServer<Option<Term>>,
+    /// The term of the last CoordElected of any server.
+    last_elected: Option<Term>,
 }
 
 impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        let accepted = self.accepted.get_mut(server);
         let term = match record.event {
-            Event::ProposalAccepted { term, .. } => *accepted.insert(term),
-            Event::CoordElected { term, .. } if *accepted != Some(term) => term,
+            Event::ProposalAccepted { term, .. } => *self.accepted.get_mut(server).insert(term),
+            Event::CoordElected { term, .. } => {
+                let is_judged = *self.accepted.get_mut(server) == Some(term);
+                // E6 reports a second leader.
+                if self.last_elected.replace(term) == Some(term) || is_judged {
+                    return;
+                }
+                term
+            }
             _ => return,
         };
 
