@@ -56,6 +56,11 @@ const LENIENCIES: &[(&str, &str)] = &[
     ("E11: a timeout, without pre-votes", "E11: too few pre-votes"),
     // The requests of two attempts for the same term are identical.
     ("E11: pre-votes of two attempts for the same term", "E11: a pre-vote for an earlier term"),
+    ("DS1: a leadership transfer", "DS1: two candidacies after one timeout"),
+    // No other server can have a working leader.
+    ("DS1: the only voter", "DS1: a timeout of an earlier incarnation"),
+    // The votes for its current term remain valid.
+    ("DS3: wins with a late vote while it asks for pre-votes", "DS3: wins after giving up"),
     // A server may be the only one with the entry that removes it (thesis §4.2.2).
     ("E11: a server whose removal is not committed", "E11: a server whose removal is committed"),
     ("E4: a removed candidate with the votes of the others", "E4: the vote of a removed candidate"),
@@ -96,6 +101,7 @@ const LENIENCIES: &[(&str, &str)] = &[
      "D1: a vote request before the candidate's own vote is synced"),
     // A step's records all carry its final state.
     ("E6: a leader sends in the step in which it steps down", "E6: a former leader keeps sending"),
+    ("DS5: sends in the step in which it votes for its successor", "DS5: commits after stepping down"),
     // Votes may arrive after a later term has begun elsewhere.
     ("L6: elected late, without an entry of a later term", "L6: elected without a committed entry"),
     // The judge keeps only a server's current log.
@@ -110,6 +116,8 @@ const LENIENCIES: &[(&str, &str)] = &[
     ("L11: all entries of the message are written again", "L11: an old message truncates the log"),
     ("M1: the leader rewrites its whole log, including configurations",
      "M2: the previous change is overwritten"),
+    // The network may deliver a request twice.
+    ("DS4: a request that is delivered twice", "DS4: both answers"),
     // A conflict may be removed before, or without, the entries that replace it.
     ("L11: truncated first, appended later", "L11: truncated beyond the entries of the message"),
     ("L11: a conflict at the previous entry", "L11: truncated without a message"),
@@ -136,6 +144,7 @@ const LENIENCIES: &[(&str, &str)] = &[
     // An entry commits all earlier ones (§5.4.2).
     ("L3: entries of earlier terms with one of the current term",
      "L3: Figure 8: an entry of an earlier term is committed by counting"),
+    ("DS6: one confirmation covers two entries", "DS6: only an earlier entry is confirmed"),
     ("L4: only a later commit is recorded", "L4: before the follower could know"),
     // A step may commit and change the configuration, in either order.
     ("L3: an entry, before the step appends a configuration",

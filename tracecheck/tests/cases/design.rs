@@ -211,6 +211,14 @@ fn coordinators() -> Cases {
             "s1 recorded ServerFail, but had restarted since its election.",
             &["s1#9 elected", "s1.2#2 acts as the coordinator"],
         )
+        .pass(
+            "sends in the step in which it votes for its successor",
+            {
+                let mut script = Script::with_leader();
+                script.campaign(2, 2).grant(2, 1, 2).append(1, 3, 1, (0, 0), &[]).end()
+            },
+            1,
+        )
         .pass("the coordinator", replicated().commit(1, 1, &FIRST).record(1, declare()).end(), 3)
         .unknown(
             "a missing record",

@@ -84,7 +84,8 @@ impl Rule for ActsAsElected {
             }
             // A recorder may note the end of a leadership after the event that ended it.
             Some(_) if record.event.action() == Action::CoordStepDown => return tally.met(),
-            Some(Leadership { ended: Some(ended), .. }) => {
+            // With a state, the next case allows for the step in which the leadership ends.
+            Some(Leadership { ended: Some(ended), .. }) if record.state.is_none() => {
                 ("had already moved on to a later term", Some((ended, "in a later term")))
             }
             Some(Leadership { term, elected, .. }) if !leads_in_step(cx, server, term, record) => {
