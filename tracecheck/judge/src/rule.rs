@@ -20,7 +20,7 @@ pub struct RuleInfo {
     pub source: &'static str,
     /// Why the rule exists, and common bugs that violate it.
     pub explanation: &'static str,
-    /// A short trace, as JSON lines, that violates this rule and no other.
+    /// A short trace, as JSON lines, that violates this rule and at most a DS rule as well.
     pub example: &'static str,
     pub(crate) wants: Wants,
     pub(crate) make: fn() -> Box<dyn Rule>,

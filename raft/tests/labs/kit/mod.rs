@@ -61,8 +61,11 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("large_writes_are_delivered", burst::large_writes_are_delivered),
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),
         ("removed_evidence_is_missed", evidence::removed_evidence_is_missed),
-        ("tampering_is_noticed_or_harmless", tampering::tampering_is_noticed_or_harmless),
-        ("omitted_events_cause_no_violation", recorders::omitted_events_cause_no_violation),
+        (
+            "changed_evidence_is_noticed_or_harmless",
+            tampering::changed_evidence_is_noticed_or_harmless,
+        ),
+        ("omitted_evidence_is_no_violation", recorders::omitted_evidence_is_no_violation),
         ("a_released_data_directory_opens", released::data_directory_opens),
     ];
     let with_prefix = |prefix: &'static str, tests: &'static [(&str, Test)]| {

@@ -11,7 +11,7 @@ const RECORDERS_PER_RUN: u32 = 150;
 /// The book requires these events from a Raft that has pre-votes or membership changes.
 const REQUIRED: [Action; 3] = [Action::PreVoteRequest, Action::ConfigChange, Action::RunEnd];
 
-pub(super) fn omitted_events_cause_no_violation() -> anyhow::Result<()> {
+pub(super) fn omitted_evidence_is_no_violation() -> anyhow::Result<()> {
     let mut problems = BTreeMap::new();
     for (seed, run) in correct_runs()? {
         let dice = Dice::new(seed, "recorders");

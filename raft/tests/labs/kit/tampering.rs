@@ -15,7 +15,7 @@ const SAMPLES: u64 = 3;
 /// The greatest distance of a move, in records of the same node.
 const MAX_MOVE: u64 = 6;
 
-pub(super) fn tampering_is_noticed_or_harmless() -> anyhow::Result<()> {
+pub(super) fn changed_evidence_is_noticed_or_harmless() -> anyhow::Result<()> {
     let mut accepted: BTreeMap<(Action, String), String> = BTreeMap::new();
     for (seed, run) in correct_runs()? {
         let dice = Dice::new(seed, "tampering");

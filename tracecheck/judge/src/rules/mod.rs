@@ -1,6 +1,7 @@
 //! The rule catalogue, with one module per topic.
 //!
-//! Every rule has an example that violates it and no other rule.
+//! Every rule has an example that violates it and no other rule, except for a DS rule that restates
+//! it.
 
 mod answers;
 mod changes;
