@@ -81,8 +81,8 @@ fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
     let candidate_in = |term| state(term, Role::Candidate);
     let mut steps = vec![
         (Event::ServerStart { server_id: S1 }, state(0, Role::Follower)),
-        (Event::CoordFail { server_id: S1 }, state(0, Role::Follower)),
         (Event::Proposal { server_id: S1, term: 1 }, candidate_in(1)),
+        (Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term: 1 }, candidate_in(1)),
     ];
     if name != "steady" {
         steps.push((
