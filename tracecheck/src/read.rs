@@ -111,11 +111,23 @@ pub struct Reader<R> {
     buffer: Vec<u8>,
     declared_events: Option<Vec<Action>>,
     /// The remaining records, if the input had to be converted.
-    converted: Option<std::vec::IntoIter<NextRecord>>,
+    converted: Option<Converted>,
 }
 
-/// A record with its line.
-type NextRecord = Result<(u64, Record), ReadError>;
+struct Converted {
+    records: std::vec::IntoIter<(u64, Record)>,
+    /// The last line, if it is incomplete. Storing an error would make readers not `UnwindSafe`.
+    cut_line: Option<u64>,
+}
+
+impl Converted {
+    fn next_record(&mut self) -> Option<Result<(u64, Record), ReadError>> {
+        if let Some(next) = self.records.next() {
+            return Some(Ok(next));
+        }
+        self.cut_line.take().map(|line| Err(ReadError { line, problem: Problem::Cut }))
+    }
+}
 
 impl<R: BufRead> Reader<R> {
     /// Reads the header.
@@ -161,11 +173,11 @@ impl<R: BufRead> Reader<R> {
     /// Reads a DistributedClocks log, starting with the line in the buffer.
     fn convert(&mut self) -> Result<Header, ReadError> {
         let mut entries = Vec::new();
-        let mut cut = None;
+        let mut cut_line = None;
         loop {
             match self.parse_entry() {
                 Ok(entry) => entries.push(entry),
-                Err(error) if error.is_cut() => cut = Some(error),
+                Err(error) if error.is_cut() => cut_line = Some(error.line),
                 Err(error) => return Err(error),
             }
             if !self.fill()? {
@@ -174,9 +186,8 @@ impl<R: BufRead> Reader<R> {
         }
 
         let (header, records) =
-            tracing_log::convert(entries, cut.is_some()).map_err(ReadError::unsupported)?;
-        let records: Vec<NextRecord> = records.into_iter().map(Ok).chain(cut.map(Err)).collect();
-        self.converted = Some(records.into_iter());
+            tracing_log::convert(entries, cut_line.is_some()).map_err(ReadError::unsupported)?;
+        self.converted = Some(Converted { records: records.into_iter(), cut_line });
         Ok(header)
     }
 
@@ -200,8 +211,8 @@ impl<R: BufRead> Reader<R> {
     /// Returns the next record with its line, or `None` at the end. Nothing more can be read after
     /// an error.
     pub fn next_record(&mut self) -> Option<Result<(u64, Record), ReadError>> {
-        if let Some(records) = &mut self.converted {
-            return records.next();
+        if let Some(converted) = &mut self.converted {
+            return converted.next_record();
         }
         match self.fill() {
             Ok(false) => None,
