@@ -8,7 +8,7 @@
 //! Responses are never trusted. An invalid one makes the server panic with an explanation, as in
 //! [`sanity`](crate::sanity).
 
-use crate::core::{Config, Core, Effect, Index, Input, Log, Membership, Saved, Server, State};
+use crate::core::{Config, Core, Effect, Entry, Index, Input, Log, Membership, Saved, Server, State};
 use labrpc::{decode, encode};
 use std::fmt::Debug;
 
@@ -116,7 +116,8 @@ struct RemoteCore {
 }
 
 /// Starts a core in the process behind `transport`. With `whole_log`, every response contains the
-/// complete log, for callers that inspect more of it than the driver does.
+/// complete log, for callers that inspect more of it than the driver does. Large commands are empty
+/// in it, except in the step that commits them.
 pub fn start_isolated(
     me: Server,
     config: &Config,
@@ -179,10 +180,10 @@ impl CoreServer {
     /// Panics if the request cannot be decoded or if the core panics.
     pub fn answer(&mut self, request: &[u8]) -> Vec<u8> {
         let mut effects = Vec::new();
+        let committed = self.core.as_ref().map_or(0, |core| core.state().commit_index);
         let (core, log) = match &mut self.core {
             Some(core) => {
                 let input: Input = decode(request).expect("the driver sends a valid input");
-                let committed = core.state().commit_index;
                 // After a snapshot, the driver also reads the last entry that the snapshot covers.
                 let from = match &input {
                     Input::Snapshot { index, .. } => Some(committed.min(*index)),
@@ -207,7 +208,7 @@ impl CoreServer {
             }
         };
 
-        let log = if self.whole_log { Some(core.log()) } else { log.as_ref() };
+        let log = if self.whole_log { Some(outline(core, committed)) } else { log };
         let membership = (*core.membership() != self.last_membership).then(|| core.membership());
         let answer = encode(&(effects, core.state(), membership, log));
 
@@ -216,6 +217,24 @@ impl CoreServer {
         }
         answer
     }
+}
+
+/// Returns the whole log. Of the large commands, it has only those that were committed after
+/// `committed`, so that a response does not take megabytes.
+fn outline(core: &Core, committed: Index) -> Log {
+    const MAX_COMMAND_BYTES: usize = 4_096;
+    let log = core.log();
+    let newly_committed = committed + 1..=core.state().commit_index;
+    let mut entries = Vec::new();
+    for (entry, index) in log.entries().iter().zip(log.base().0 + 1..) {
+        let is_large = entry.command.as_ref().is_some_and(|bytes| bytes.len() > MAX_COMMAND_BYTES);
+        if is_large && !newly_committed.contains(&index) {
+            entries.push(Entry { term: entry.term, command: Some(Vec::new()) });
+        } else {
+            entries.push(entry.clone());
+        }
+    }
+    Log::after(log.base(), entries)
 }
 
 /// Returns the committed entries after `from`, as a log that starts there or at the end of the

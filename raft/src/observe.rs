@@ -412,7 +412,9 @@ impl Observer {
             .iter()
             .any(|state| (state.role, state.term) == (Role::Leader, after.term));
 
-        for index in step.before.commit_index.saturating_add(1)..=last {
+        // A snapshot may have moved the commit index by billions of entries.
+        let first = step.before.commit_index.max(step.log.base().0).saturating_add(1);
+        for index in first..=last {
             let Some(entry) = step.log.entry(index) else { continue };
             let term = step.after.term;
             let entry_term = entry.term;

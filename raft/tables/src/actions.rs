@@ -1,6 +1,7 @@
 //! The steps that rows are made of: exchanges of messages, elections, commands and changes.
 
 use crate::cluster::{Cluster, Packet};
+use crate::service::command;
 use crate::set::{Members, Set};
 use raft::core::{Input, Ms, Req, Role, Server, Term, Timer};
 use scenario::{Expectation, ScenarioResult, unmet};
@@ -186,7 +187,16 @@ impl Cluster {
 
     /// Proposes a command, and returns its number.
     pub(crate) fn propose(&mut self, server: Server) -> Result<u64, Expectation> {
-        self.request(server, &|id| Input::Propose { id, command: id.to_string().into_bytes() })?;
+        self.propose_bytes(server, 0)
+    }
+
+    /// Proposes a command of at least this size, and returns its number.
+    pub(crate) fn propose_bytes(
+        &mut self,
+        server: Server,
+        bytes: usize,
+    ) -> Result<u64, Expectation> {
+        self.request(server, &|id| Input::Propose { id, command: command(id, bytes) })?;
         Ok(self.world.last_id)
     }
 
@@ -213,8 +223,13 @@ impl Cluster {
 
     /// Passes a server a snapshot of everything that it has delivered. It takes three chunks.
     pub(crate) fn snapshot(&mut self, server: Server) -> ScenarioResult {
+        self.snapshot_bytes(server, 1_200)
+    }
+
+    pub(crate) fn snapshot_bytes(&mut self, server: Server, bytes: usize) -> ScenarioResult {
         let index = self.state(server).commit_index;
-        self.request(server, &|_| Input::Snapshot { index, data: vec![b's'; 1_200] })
+        let service = self.answers(server).service;
+        self.request(server, &|_| Input::Snapshot { index, data: service.snapshot(server, bytes) })
     }
 
     pub(crate) fn request_change(&mut self, server: Server, wanted: Members) -> ScenarioResult {

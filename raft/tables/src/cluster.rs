@@ -3,12 +3,13 @@
 //! Messages and syncs take no time, and nothing is random. A cluster without a trace can be forked,
 //! so rows share the steps that they have in common.
 
+use crate::service::Service;
 use crate::set::{Members, Set, position};
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
     ChangeError, Config, Core, Durability, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
-    Saved, Server, State, Timer,
+    Saved, Server, State, Term, Timer,
 };
 use raft::isolated_core::AnyCore;
 use raft::observe::{sent, synced};
@@ -40,6 +41,10 @@ impl Packet {
     pub(crate) fn is_among(&self, servers: Set) -> bool {
         servers.contains(self.from) && servers.contains(self.to)
     }
+
+    fn caller(&self) -> Server {
+        if self.rep.is_some() { self.to } else { self.from }
+    }
 }
 
 /// What a server has told its service.
@@ -47,10 +52,23 @@ impl Packet {
 pub(crate) struct Answers {
     /// The highest number of a command that it has delivered.
     pub(crate) delivered: u64,
+    pub(crate) service: Service,
     /// The answers to its latest requests; `None` until they arrive.
-    pub(crate) proposal: Option<Result<(), NotLeader>>,
+    pub(crate) proposal: Option<Result<(Index, Term), NotLeader>>,
     pub(crate) read: Option<Result<Index, NotLeader>>,
     pub(crate) change: Option<Result<(), ChangeError>>,
+}
+
+impl Answers {
+    fn apply(&mut self, command: &[u8]) {
+        self.service.apply(command);
+        self.delivered = self.delivered.max(self.service.last);
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) {
+        self.service = Service::restore(snapshot);
+        self.delivered = self.delivered.max(self.service.last);
+    }
 }
 
 #[derive(Clone, Default)]
@@ -59,6 +77,15 @@ struct Node {
     timers: [Option<Ms>; TIMERS.len()],
     disk: Rc<Saved>,
     answers: Answers,
+}
+
+/// What has happened before a row starts.
+#[derive(Clone, Default)]
+pub(crate) struct Past {
+    /// The disks of s1, s2, …. The remaining servers have empty ones.
+    pub(crate) disks: Vec<Saved>,
+    /// The last ID that was given to a command or request.
+    pub(crate) last_id: u64,
 }
 
 /// Everything that a fork copies.
@@ -76,7 +103,8 @@ pub(crate) struct World {
     pub(crate) last_id: u64,
     /// The server that was last asked for a membership change, and the requested configuration.
     pub(crate) change: Option<(Server, Members)>,
-    has_disks: bool,
+    /// The IDs of the requests that servers have not answered yet.
+    pub(crate) unanswered: Vec<(Server, u64)>,
     /// Empty if there is a trace. A fork copies a core only when it steps it.
     cores: Vec<Rc<Core>>,
     nodes: Vec<Node>,
@@ -88,39 +116,86 @@ pub(crate) struct World {
 
 pub(crate) struct Cluster {
     pub(crate) world: World,
+    pub(crate) config: Rc<Config>,
     pub(crate) trace: Option<Trace>,
     /// An empty buffer for the next step.
     effects: Vec<Effect>,
 }
 
 impl Cluster {
-    pub(crate) fn start(servers: Set, config: &Config, trace: Option<Trace>) -> Cluster {
-        let world = World {
+    pub(crate) fn start(
+        servers: Set,
+        config: &Config,
+        past: &Past,
+        trace: Option<Trace>,
+    ) -> Cluster {
+        let mut world = World {
             servers,
             connected: servers,
             first: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
-            has_disks: config.durability == Durability::Real,
+            last_id: past.last_id,
             nodes: vec![Node::default(); servers.len() as usize],
             ..World::default()
         };
-        let mut cluster = Cluster { world, trace, effects: Vec::new() };
+        for (node, disk) in world.nodes.iter_mut().zip(&past.disks) {
+            node.disk = Rc::new(disk.clone());
+        }
+
+        let config = Rc::new(config.clone());
+        let mut cluster = Cluster { world, config, trace, effects: Vec::new() };
         for me in servers.iter() {
-            let mut effects = match &mut cluster.trace {
-                Some(trace) => trace.start(me, config),
-                None => {
-                    let (core, effects) = Core::restore(me, config.clone(), Saved::default());
-                    cluster.world.cores.push(Rc::new(core));
-                    effects
-                }
-            };
-            cluster.perform(me, &mut effects, None);
+            cluster.boot(me);
         }
         cluster
     }
 
+    /// Starts a server from its disk.
+    fn boot(&mut self, me: Server) {
+        let saved = self.disk(me).clone();
+        let mut effects = match &mut self.trace {
+            Some(trace) => trace.start(me, &self.config, saved),
+            None => {
+                let (core, effects) = Core::restore(me, Config::clone(&self.config), saved);
+                match self.world.cores.get_mut(position(me)) {
+                    Some(crashed) => *crashed = Rc::new(core),
+                    None => self.world.cores.push(Rc::new(core)),
+                }
+                effects
+            }
+        };
+        self.perform(me, &mut effects, None);
+    }
+
+    /// Crashes a server and starts it again. Its messages in flight are lost.
+    pub(crate) fn restart(&mut self, me: Server) {
+        for packet in self.take(&|packet| packet.from == me || packet.to == me) {
+            self.lose(packet);
+        }
+        self.world.lost_calls.retain(|(_, lost)| lost.caller() != me);
+        self.world.unanswered.retain(|(server, _)| *server != me);
+
+        let node = &mut self.world.nodes[position(me)];
+        *node = Node { disk: node.disk.clone(), ..Node::default() };
+        self.boot(me);
+    }
+
+    pub(crate) fn has_disks(&self) -> bool {
+        self.config.durability == Durability::Real
+    }
+
+    pub(crate) fn disk(&self, server: Server) -> &Saved {
+        &self.world.nodes[position(server)].disk
+    }
+
     /// Copies a cluster that has no trace.
     pub(crate) fn fork(&self) -> Cluster {
-        Cluster { world: self.world.clone(), trace: None, effects: Vec::new() }
+        let (world, config) = (self.world.clone(), self.config.clone());
+        Cluster { world, config, trace: None, effects: Vec::new() }
+    }
+
+    /// Returns a core of a cluster that has no trace.
+    pub(crate) fn local_core(&self, server: Server) -> Option<&Core> {
+        self.world.cores.get(position(server)).map(Rc::as_ref)
     }
 
     pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
@@ -180,8 +255,9 @@ impl Cluster {
             Input::Propose { .. } => answers.proposal = None,
             Input::Read { .. } => answers.read = None,
             Input::Change { .. } | Input::Transfer { .. } => answers.change = None,
-            _ => {}
+            _ => return self.step(server, input, None),
         }
+        self.world.unanswered.push((server, self.world.last_id));
         self.step(server, input, None)
     }
 
@@ -227,8 +303,13 @@ impl Cluster {
 
     fn fail_oldest_call(&mut self) -> ScenarioResult {
         let Some((_, lost)) = self.world.lost_calls.pop_front() else { return Ok(()) };
-        let (caller, from) =
-            if lost.rep.is_some() { (lost.to, lost.from) } else { (lost.from, lost.to) };
+        self.fail(lost)
+    }
+
+    /// Reports a call as failed.
+    pub(crate) fn fail(&mut self, lost: Packet) -> ScenarioResult {
+        let caller = lost.caller();
+        let from = if caller == lost.from { lost.to } else { lost.from };
         self.step(caller, Input::Reply { from, req: lost.req, rep: None, late: false }, None)
     }
 
@@ -240,6 +321,15 @@ impl Cluster {
 
     /// Delivers a message, or loses it if its link is down.
     pub(crate) fn deliver(&mut self, packet: Packet) -> ScenarioResult {
+        self.deliver_as(packet, false)
+    }
+
+    /// Delivers a reply whose call has been reported as failed.
+    pub(crate) fn deliver_overdue(&mut self, reply: Packet) -> ScenarioResult {
+        self.deliver_as(reply, true)
+    }
+
+    fn deliver_as(&mut self, packet: Packet, late: bool) -> ScenarioResult {
         let is_lost_vote = self.world.loses_votes && matches!(packet.req, Req::Vote(_));
         if is_lost_vote || !packet.is_among(self.world.connected) {
             self.lose(packet);
@@ -259,8 +349,8 @@ impl Cluster {
             ));
         }
         let input = match rep {
-            None => Input::Request { from, call: 0, req },
-            Some(_) => Input::Reply { from, req, rep, late: false },
+            None => Input::Request { from, call: self.world.last_id, req },
+            Some(_) => Input::Reply { from, req, rep, late },
         };
         self.step(to, input, stamp)
     }
@@ -272,9 +362,9 @@ impl Cluster {
             Input::Request { from, req, .. } => Some((*from, req.clone())),
             _ => None,
         };
-        let servers = self.world.servers;
+        let (servers, id) = (self.world.servers, self.world.last_id);
         let check = |effects: &[Effect]| {
-            let request_of = |call| request.as_ref().filter(|_| call == 0).map(|(_, req)| req);
+            let request_of = |call| request.as_ref().filter(|_| call == id).map(|(_, req)| req);
             if let Err(problem) = sanity::check(me, effects, |to| servers.contains(to), request_of)
             {
                 panic!("the core of {me} returned invalid output: {problem}");
@@ -306,6 +396,7 @@ impl Cluster {
         mut request: Option<(Server, Req)>,
     ) -> bool {
         let mut release = Release::default();
+        let has_disks = self.has_disks();
         for effect in effects.drain(..) {
             let node = &mut self.world.nodes[position(me)];
             match effect {
@@ -316,7 +407,7 @@ impl Cluster {
                     node.timers[timer as usize] = Some(at);
                 }
                 Effect::StopTimer(timer) => node.timers[timer as usize] = None,
-                Effect::Write(write) if self.world.has_disks => {
+                Effect::Write(write) if has_disks => {
                     storage::apply(Rc::make_mut(&mut node.disk), &write);
                     release.wrote();
                 }
@@ -325,14 +416,21 @@ impl Cluster {
                         self.send(me, effect, &mut request);
                     }
                 }
-                Effect::Apply { command, .. } => {
-                    let number = str::from_utf8(&command).ok().and_then(|text| text.parse().ok());
-                    node.answers.delivered = node.answers.delivered.max(number.unwrap_or(0));
+                Effect::Apply { command, .. } => node.answers.apply(&command),
+                Effect::Restore(snap) => node.answers.restore(&snap.data),
+                Effect::Answer { id, result } => {
+                    node.answers.proposal = Some(result);
+                    self.world.unanswered.retain(|open| *open != (me, id));
                 }
-                Effect::Answer { result, .. } => node.answers.proposal = Some(result.map(drop)),
-                Effect::ReadAt { result, .. } => node.answers.read = Some(result),
-                Effect::Settled { result, .. } => node.answers.change = Some(result),
-                Effect::Write(_) | Effect::Changed(_) | Effect::Restore(_) => {}
+                Effect::ReadAt { id, result } => {
+                    node.answers.read = Some(result);
+                    self.world.unanswered.retain(|open| *open != (me, id));
+                }
+                Effect::Settled { id, result } => {
+                    node.answers.change = Some(result);
+                    self.world.unanswered.retain(|open| *open != (me, id));
+                }
+                Effect::Write(_) | Effect::Changed(_) => {}
             }
         }
         if !release.needs_sync() {

@@ -25,13 +25,13 @@ pub(crate) fn play_all(name: &'static str, rows: Vec<Row>) -> Run {
 
 /// Plays a row. If it fails, the report starts with the row's description.
 pub(crate) fn play(name: &'static str, row: Row) -> Run {
-    let Row { description, servers, config, play } = row;
+    let Row { description, servers, config, past, play } = row;
     let evidence = Rc::<RefCell<Evidence>>::default();
     let observer = evidence.clone();
     let observe = move |record: &Record| observer.borrow_mut().observe(record);
     let mut run = scenario::judged(setting(name, servers, &config), observe, async move |sim| {
         let trace = Trace::new(sim, evidence);
-        play(&mut Cluster::start(servers, &config, Some(trace)))
+        play(&mut Cluster::start(servers, &config, &past, Some(trace)))
     });
     match &mut run.ending {
         Ending::Violation(failure) => failure.sentence.insert_str(0, &(description + " ")),

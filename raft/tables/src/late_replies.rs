@@ -1,10 +1,11 @@
-//! Each kind of reply, delivered one and two terms late, to a server in each role.
+//! Each kind of reply, delivered one and two terms late, or after its request has been abandoned
+//! within its term, to a server in each role.
 //!
 //! There are five servers. s1 sends s2 a request, and the reply is held back. Later, s1 needs
 //! replies from two servers for its next decision. It gets the late reply and a current one from
 //! s3, and must not decide.
 
-use crate::cluster::{Cluster, Packet};
+use crate::cluster::{Cluster, Packet, Past};
 use crate::set::{S1, S2, S3, S4, S5, Set};
 use crate::{Part, Row};
 use raft::core::{Rep, Req, Role, Server, State, Term, Timer};
@@ -33,7 +34,7 @@ struct Case {
     terms: Term,
     /// Whether the request is late too. s2 then refuses it, with the current term in its reply.
     is_request_late: bool,
-    has_log: bool,
+    part: Part,
 }
 
 pub(crate) fn rows(part: Part) -> Vec<Row> {
@@ -44,7 +45,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
             [pre_votes, both(|is_granted| Kind::Vote { is_granted }), vec![Kind::Heartbeat]]
                 .concat()
         }
-        Part::Replication => both(|is_accepted| Kind::Entries { is_accepted }),
+        Part::Replication | Part::Persistence => both(|is_accepted| Kind::Entries { is_accepted }),
         Part::Snapshots => both(|is_last| Kind::Chunk { is_last }),
         Part::Reads => vec![Kind::Read],
         Part::Membership => vec![Kind::TimeoutNow],
@@ -52,8 +53,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
 
     let mut cases = Vec::new();
     for kind in kinds {
-        let has_log = part != Part::Elections;
-        let case = Case { kind, role: Role::Leader, terms: 0, is_request_late: false, has_log };
+        let case = Case { kind, role: Role::Leader, terms: 0, is_request_late: false, part };
         // Only a reply that confirms a read can be too late within its own term.
         cases.extend((kind == Kind::Read).then_some(case));
         for terms in [1, 2] {
@@ -67,13 +67,20 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
             }));
         }
     }
-    let to_row = |case: Case| Row {
-        description: case.describe(),
-        servers: ALL,
-        config: part.config(ALL),
-        play: Box::new(move |cluster| case.play(cluster)),
-    };
-    cases.into_iter().map(to_row).collect()
+    cases.into_iter().map(Case::to_row).collect()
+}
+
+/// Returns the rows in which s1 has given up its candidacy or its leadership, but not its term.
+pub(crate) fn same_term_rows() -> Vec<Row> {
+    let part = Part::Elections;
+    let case = |kind, role| Case { kind, role, terms: 0, is_request_late: false, part };
+    let cases = [
+        case(Kind::Vote { is_granted: true }, Role::PreCandidate),
+        case(Kind::Vote { is_granted: false }, Role::PreCandidate),
+        case(Kind::Heartbeat, Role::Follower),
+        case(Kind::Heartbeat, Role::PreCandidate),
+    ];
+    cases.into_iter().map(Case::to_row).collect()
 }
 
 impl Kind {
@@ -114,6 +121,16 @@ impl Kind {
 }
 
 impl Case {
+    fn to_row(self) -> Row {
+        Row {
+            description: self.describe(),
+            servers: ALL,
+            config: self.part.config(ALL),
+            past: Past::default(),
+            play: Box::new(move |cluster| self.play(cluster)),
+        }
+    }
+
     fn describe(self) -> String {
         let role = match self.role {
             Role::Follower => "a follower",
@@ -253,7 +270,7 @@ impl Case {
 
     /// Lets terms pass without s2, and gives s1 its role. Its requests are then in flight.
     fn take_role(self, cluster: &mut Cluster) -> ScenarioResult {
-        if self.terms == 0 {
+        if self.terms == 0 && self.role == Role::Leader {
             return Ok(());
         }
         let starts_term = matches!(self.role, Role::Candidate | Role::Leader);
@@ -267,6 +284,9 @@ impl Case {
         }
 
         cluster.lose_all();
+        if self.terms == 0 {
+            cluster.forget_leader(Set::of([S1]))?;
+        }
         match self.role {
             Role::Follower => Ok(()),
             Role::PreCandidate => {
@@ -288,7 +308,7 @@ impl Case {
         if self.kind == Kind::Read {
             return cluster.read(S1);
         }
-        if self.has_log {
+        if self.part != Part::Elections {
             cluster.propose(S1)?;
         }
         Ok(())
@@ -388,7 +408,7 @@ fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Ex
     Err(unmet(
         "§5.1",
         format!("On that reply, s1 {problem}."),
-        "It should have ignored a reply to a request from an earlier term.",
+        "It should have ignored a reply to a request from an earlier term or role.",
         witnesses,
     ))
 }

@@ -3,33 +3,44 @@
 //! Each row steps the cores of a few servers directly (`cluster`, `actions`). A table stops at the
 //! first row that fails, and returns the trace of that row alone (`judged`).
 //!
-//! Decision: the many rows of `membership` and the long ones of `outages` are first searched
-//! without a trace, in the process that has the student's code, like an exploration. Only some
-//! samples and the row that fails are played under the judge. Rejected: judging every row, which
-//! takes fifty times as long and starts 40,000 processes in the grader.
+//! Decision: tables with many or long rows are first searched without a trace, in the process that
+//! has the student's code, like an exploration (`search`). Only some samples and the row that fails
+//! are played under the judge. Rejected: judging every row, which takes fifty times as long and
+//! starts 40,000 processes in the grader.
 //!
 //! Decision: this is not part of `raft-explore`, because lab 3A has a table too, and a first build
 //! of the service's tests should not include the explorer.
 
 mod actions;
 mod cluster;
+mod exchanges;
+mod extremes;
+mod goals;
+mod interruptions;
 mod judged;
 mod late_replies;
+mod loads;
 mod membership;
 mod outages;
 mod requests;
 mod safety;
+mod search;
+mod service;
 mod set;
+mod slowness;
 mod trace;
 
-use cluster::Cluster;
-use labrpc::{decode, encode};
+pub use search::answer;
+
+use cluster::{Cluster, Past};
 use raft::core::{Config, Durability};
-use scenario::{Ending, Run, ScenarioResult, unmet};
+use scenario::{Ending, Run, ScenarioResult};
+use search::Search;
+use serde::{Deserialize, Serialize};
 use set::Set;
 
 /// The part of the course that a row belongs to. It runs no code of later parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Part {
     /// Lab 2A.
@@ -42,18 +53,34 @@ pub enum Part {
     Reads,
     /// Lab 4A.
     Membership,
+    /// Lab 2C.
+    Persistence,
 }
 
 impl Part {
     fn config(self, voters: Set) -> Config {
-        let durability =
-            if self == Part::Snapshots { Durability::Real } else { Durability::Assumed };
+        let durability = match self {
+            Part::Persistence | Part::Snapshots => Durability::Real,
+            _ => Durability::Assumed,
+        };
         Config {
             replicate: self != Part::Elections,
             members: self == Part::Membership,
             max_chunk: 512,
             ..Config::new(voters.iter(), durability)
         }
+    }
+
+    /// Returns the configuration with disks, unless this part comes before lab 2C.
+    fn config_with_disks(self, voters: Set) -> Config {
+        match self {
+            Part::Elections | Part::Replication => self.config(voters),
+            _ => Config { durability: Durability::Real, ..self.config(voters) },
+        }
+    }
+
+    fn has_snapshots(self) -> bool {
+        matches!(self, Part::Snapshots | Part::Reads | Part::Membership)
     }
 }
 
@@ -63,12 +90,52 @@ struct Row {
     description: String,
     servers: Set,
     config: Config,
+    past: Past,
     play: Box<dyn Fn(&mut Cluster) -> ScenarioResult>,
+}
+
+impl Row {
+    fn start_without_trace(&self) -> Cluster {
+        Cluster::start(self.servers, &self.config, &self.past, None)
+    }
 }
 
 /// Delivers each kind of reply of this part one and two terms late, to a server in each role.
 pub fn late_replies(name: &'static str, part: Part) -> Run {
     judged::play_all(name, late_replies::rows(part))
+}
+
+/// Delays replies within their term: until the server has another role, or for half of the time
+/// between two quorum checks.
+pub fn slow_replies(name: &'static str) -> Run {
+    let mut rows = late_replies::same_term_rows();
+    rows.extend(slowness::slow_followers());
+    judged::play_all(name, rows)
+}
+
+/// Adds a server that makes progress, but never catches up.
+pub fn slow_new_server(name: &'static str) -> Run {
+    judged::play(name, slowness::slow_new_server())
+}
+
+/// Plays one story with every cluster size, with large data, and with large numbers.
+pub fn extremes(name: &'static str, part: Part) -> Run {
+    judged::play_all(name, extremes::rows(part))
+}
+
+/// Brings followers with all kinds of logs up to date, with any two faults on the way.
+pub fn faulty_exchanges(name: &'static str, part: Part) -> Run {
+    Search::Exchanges(part).run(name)
+}
+
+/// Interrupts this part's operations after each of their messages, and then repeats them.
+pub fn interruptions(name: &'static str, part: Part) -> Run {
+    Search::Interruptions(part).run(name)
+}
+
+/// Repeats this part's operations thousands of times, and checks that the cores do not grow.
+pub fn level_state(name: &'static str, part: Part) -> Run {
+    Search::Loads(part).run(name)
 }
 
 /// Sends requests that a server must refuse, or that change nothing.
@@ -97,88 +164,8 @@ pub fn membership_changes_without_reads(name: &'static str) -> Run {
     Search::Changes { has_reads: false }.run(name)
 }
 
-/// The prefix of a request for a search. Requests to a core never start with this byte.
-const SEARCH_PREFIX: &[u8] = b"table ";
-
-/// Answers a request of the judging program for a search. Returns `None` for other requests.
-pub fn answer(request: &[u8]) -> Option<Vec<u8>> {
-    let name = request.strip_prefix(SEARCH_PREFIX)?;
-    let parts = [Part::Elections, Part::Replication, Part::Snapshots, Part::Membership];
-    let changes = [false, true].map(|has_reads| Search::Changes { has_reads });
-    let mut searches = parts.map(Search::Outages).into_iter().chain(changes);
-    let search = searches.find(|search| format!("{search:?}").as_bytes() == name)?;
-    Some(encode(&search.first_failure()))
-}
-
 fn has_passed(run: &Run) -> bool {
     matches!(run.ending, Ending::Completed)
-}
-
-/// A table that is searched without a trace. Its rows have numbers.
-#[derive(Clone, Copy, Debug)]
-enum Search {
-    Outages(Part),
-    Changes { has_reads: bool },
-}
-
-impl Search {
-    fn run(self, name: &'static str) -> Run {
-        let samples = match self {
-            Search::Outages(part) => outages::rows(part, outages::SHORT_MS),
-            Search::Changes { has_reads } => membership::samples(has_reads),
-        };
-        let sample_run = judged::play_all(name, samples);
-        // If a sample only breaks a rule, the search may find a smaller row that does so.
-        if matches!(
-            sample_run.ending,
-            Ending::Aborted(_) | Ending::Stuck(_) | Ending::ProcessLost { .. }
-        ) {
-            return sample_run;
-        }
-
-        let request = [SEARCH_PREFIX, format!("{self:?}").as_bytes()].concat();
-        let failure = match judged::ask_other_process(name, request) {
-            None => self.first_failure(),
-            Some(Ok(response)) => decode(&response).unwrap_or(Some(u64::MAX)),
-            Some(Err(ended)) => return *ended,
-        };
-        let Some(number) = failure else { return sample_run };
-
-        let run = self.row(number).map_or(sample_run, |row| judged::play(name, row));
-        if !has_passed(&run) {
-            return run;
-        }
-        let failure = unmet(
-            "the handout",
-            "The core failed a case of this test, but passed when the same case was repeated.",
-            "A core should always behave the same way for the same inputs, so store its state in \
-             its fields rather than in a static variable.",
-            Vec::new(),
-        );
-        Run { ending: Ending::Expectation(failure), ..run }
-    }
-
-    fn first_failure(self) -> Option<u64> {
-        match self {
-            Search::Changes { has_reads } => membership::first_failure(has_reads),
-            Search::Outages(part) => {
-                let fails = |row: &Row| {
-                    let start = || Cluster::start(row.servers, &row.config, None);
-                    attempt(|| (row.play)(&mut start())).is_none()
-                };
-                outages::rows(part, outages::LONG_MS).iter().position(fails).map(|row| row as u64)
-            }
-        }
-    }
-
-    fn row(self, number: u64) -> Option<Row> {
-        match self {
-            Search::Changes { has_reads } => membership::row(number, has_reads),
-            Search::Outages(part) => {
-                outages::rows(part, outages::LONG_MS).into_iter().nth(number as usize)
-            }
-        }
-    }
 }
 
 /// Runs a part of a row without a trace. Returns `None` if it fails or the core panics.

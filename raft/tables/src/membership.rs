@@ -11,7 +11,7 @@ mod election;
 mod partition;
 
 use crate::actions::Reached;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, Set};
 use crate::{Part, Row, attempt};
 use election::Election;
@@ -135,6 +135,7 @@ impl Case {
             description: self.describe(change),
             servers: change.servers(),
             config: Part::Membership.config(change.old.voters),
+            past: Past::default(),
             play: Box::new(play),
         }
     }
@@ -191,7 +192,7 @@ pub(crate) fn read_trial() -> Row {
         cluster.forget_leader(servers)
     };
     let config = Part::Reads.config(servers);
-    Row { description: String::new(), servers, config, play: Box::new(play) }
+    Row { description: String::new(), servers, config, past: Past::default(), play: Box::new(play) }
 }
 
 /// Tries all rows without a trace, and returns the number of the first one that fails.
@@ -228,7 +229,7 @@ impl Search {
             Case { change: number, phase: COMPLETE, connected: servers, election: None };
         let config = Part::Membership.config(change.old.voters);
         let start = || {
-            let mut cluster = Cluster::start(servers, &config, None);
+            let mut cluster = Cluster::start(servers, &config, &Past::default(), None);
             change.request(&mut cluster).map(|()| cluster)
         };
         let mut cluster = attempt(start).ok_or(uninterrupted)?;

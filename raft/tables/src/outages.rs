@@ -2,7 +2,7 @@
 //! recover as quickly as after a short one.
 
 use crate::actions::MAX_WAIT_MS;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row};
 use raft::core::{Ms, Rep, Role};
@@ -22,7 +22,7 @@ pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
             ("Pre-votes arrive, but all vote requests are lost", lost_votes),
             ("The follower s3 is cut off", follower),
         ],
-        Part::Replication | Part::Reads => {
+        Part::Replication | Part::Persistence | Part::Reads => {
             &[("s3 misses commands, and is cut off", missed_commands)]
         }
         Part::Snapshots => &[
@@ -41,6 +41,7 @@ pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
         description: format!("{outage} for {} s.", ms as f64 / 1_000.0),
         servers: Set::first(servers),
         config: part.config(Set::first(voters)),
+        past: Past::default(),
         play: Box::new(move |cluster| play(cluster, ms)),
     };
     outages.iter().map(to_row).collect()
@@ -148,16 +149,13 @@ fn wait(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
 fn await_leader(cluster: &mut Cluster) -> ScenarioResult {
     let servers = cluster.world.servers;
     cluster.connect(servers);
-    let unaware = |cluster: &Cluster| {
-        let leader = cluster.leader();
-        servers.filter(|server| leader.is_none() || cluster.state(server).leader_id != leader)
-    };
-    if cluster.run_until(MAX_WAIT_MS, &|cluster| unaware(cluster).is_empty())? {
+    if cluster.run_until(MAX_WAIT_MS, &|cluster| cluster.unaware(servers).is_empty())? {
         return Ok(());
     }
+    let unaware = cluster.unaware(servers);
     let failure = unmet(
         "§5.2",
-        format!("{} s after the outage, {} had no leader.", MAX_WAIT_MS / 1_000, unaware(cluster)),
+        format!("{} s after the outage, {unaware} had no leader.", MAX_WAIT_MS / 1_000),
         "Servers should keep starting elections, and a leader should keep sending heartbeats, \
          however often that has failed.",
         cluster.witnesses(servers),

@@ -3,7 +3,7 @@
 //!
 //! s1 leads the voters s1, s2 and s3, s4 is a learner, and s5 is not a member.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, S4, S5, Set};
 use crate::{Part, Row};
 use raft::core::{ChangeError, Config, NotLeader, Role, Server, Timer};
@@ -76,6 +76,7 @@ impl Case {
             description: format!("{}, {role}, is asked to {}.", self.server, self.action),
             servers: Set::first(5),
             config: Config { members: !is_fixed, ..Part::Membership.config(VOTERS) },
+            past: Past::default(),
             play: Box::new(move |cluster| self.play(cluster, is_fixed)),
         }
     }

@@ -11,7 +11,8 @@ impl Cluster {
     pub(crate) fn check_step(&self, me: Server, before: (State, Answers)) -> ScenarioResult {
         let (state, answers) = (self.state(me), self.answers(me));
         if [before.0.role, state.role].contains(&Role::Leader) {
-            for index in before.0.commit_index + 1..=state.commit_index.min(state.last_index) {
+            let known = before.0.commit_index.max(self.core(me).log().base().0);
+            for index in known + 1..=state.commit_index.min(state.last_index) {
                 self.check_commit(me, index)?;
             }
         }

@@ -44,10 +44,14 @@ impl Trace {
         Trace { sim, servers: Vec::new(), evidence }
     }
 
-    /// Starts the next server, and returns its first effects.
-    pub(crate) fn start(&mut self, me: Server, config: &Config) -> Vec<Effect> {
+    /// Starts the next server, or restarts an earlier one. Returns its first effects.
+    pub(crate) fn start(&mut self, me: Server, config: &Config, saved: Saved) -> Vec<Effect> {
+        if position(me) < self.servers.len() {
+            self.sim.crash(me.into());
+            self.servers.remove(position(me));
+        }
+
         let recorder = self.sim.start(me.into()).recorder().clone();
-        let saved = Saved::default();
         let (core, effects) = self.sim.on_sync(me.into(), || match scenario::connect(0) {
             Some(transport) => start_isolated(me, config, &saved, true, transport),
             None => start_in_process(me, config.clone(), saved.clone()),
@@ -55,7 +59,7 @@ impl Trace {
         let observer =
             Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &saved, &effects, &recorder);
-        self.servers.push((core, observer, recorder));
+        self.servers.insert(position(me), (core, observer, recorder));
         effects
     }
 

@@ -6,6 +6,7 @@ mod attack_scripts;
 pub mod check;
 mod clients;
 mod cluster;
+mod dimensions;
 mod explore;
 pub mod harness;
 mod kit;
@@ -47,6 +48,18 @@ pub fn main() -> ExitCode {
 
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
-    let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
-    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
+    [
+        &lab2a::scenarios(),
+        dimensions::LAB2A,
+        &lab2b::scenarios(),
+        dimensions::LAB2B,
+        &lab2c::scenarios(),
+        dimensions::LAB2C,
+        &lab2d::scenarios(),
+        dimensions::LAB2D,
+        &lab4a::scenarios(),
+        dimensions::LAB4A,
+        &lab4b::scenarios(),
+    ]
+    .concat()
 }

@@ -1,0 +1,322 @@
+//! One story for each part, told with every cluster size, with large data and with large numbers.
+//!
+//! A row differs from an ordinary one in a single way, which its description names.
+
+use crate::cluster::{Cluster, Past};
+use crate::service::{Service, command};
+use crate::set::{S1, S2, S3, Set};
+use crate::{Part, Row};
+use raft::core::{Config, Entry, Hard, Index, Log, Role, Saved, Server, Snap, Term, Timer};
+use scenario::{Expectation, ScenarioResult, unmet};
+
+/// The sizes at which other implementations split messages, writes and deliveries.
+const THRESHOLDS: [usize; 4] = [32 << 10, 64 << 10, 128 << 10, 1 << 20];
+const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
+
+#[derive(Clone, Copy)]
+struct Story {
+    part: Part,
+    voters: Set,
+    /// Commands and snapshots have sizes around this one.
+    bytes: usize,
+    /// The term, the index and the ID with which the servers start.
+    term: Term,
+    index: Index,
+    last_id: u64,
+}
+
+pub(crate) fn rows(part: Part) -> Vec<Row> {
+    let ordinary = Story { part, voters: Set::first(3), bytes: 40, term: 1, index: 0, last_id: 9 };
+    let mut rows = Vec::new();
+
+    // In lab 4A, one more server joins.
+    for count in 1..=if part == Part::Membership { 4 } else { 6 } {
+        let story = Story { voters: Set::first(count), ..ordinary };
+        let plural = if count == 1 { "" } else { "s" };
+        rows.push(story.to_row(format!("The cluster has {count} voter{plural}.")));
+    }
+
+    if !matches!(part, Part::Elections | Part::Reads) {
+        for bytes in THRESHOLDS {
+            let data = if part.has_snapshots() { "Commands and snapshots" } else { "Commands" };
+            let description = format!("{data} have up to {} bytes.", bytes + 1);
+            rows.push(Story { bytes, ..ordinary }.to_row(description));
+        }
+    }
+
+    // Each distance makes the numbers cross in another chapter of the story.
+    for boundary in BOUNDARIES {
+        for distance in 1..=3 {
+            let term = boundary - distance;
+            let last_id = boundary - 7 * distance;
+            let index = if part.has_snapshots() { last_id } else { 0 };
+            let numbers = match part {
+                Part::Elections => "Terms",
+                Part::Replication | Part::Persistence => "Terms and IDs",
+                _ => "Terms, indexes and IDs",
+            };
+            let story = Story { term, index, last_id, ..ordinary };
+            rows.push(story.to_row(format!("{numbers} grow beyond {boundary}.")));
+        }
+        if part == Part::Elections {
+            rows.push(compare_logs(boundary));
+        }
+    }
+    rows
+}
+
+/// s1 has the longest log, but s2 has an entry from the term `boundary`.
+fn compare_logs(boundary: Term) -> Row {
+    let disk = |terms: &[Term]| Saved {
+        hard: Hard { term: boundary, vote: None },
+        snap: None,
+        log: Log::of(terms.iter().map(|&term| Entry { term, command: None }).collect()),
+    };
+    let disks = vec![disk(&[boundary - 1; 2]), disk(&[boundary]), disk(&[boundary])];
+    let play = |cluster: &mut Cluster| {
+        // The judge checks the refusals.
+        cluster.campaign(S1, Set::of([S2, S3]), Role::Leader)?;
+        cluster.promote(S2, Set::of([S1]), Role::Leader)
+    };
+    Row {
+        description: format!("The logs end in the terms {} and {boundary}.", boundary - 1),
+        servers: Set::first(3),
+        config: Part::Elections.config(Set::first(3)),
+        past: Past { disks, last_id: 0 },
+        play: Box::new(play),
+    }
+}
+
+impl Story {
+    fn to_row(self, description: String) -> Row {
+        let config = Config { max_chunk: 64 << 10, ..self.part.config_with_disks(self.voters) };
+        let disks = vec![self.disk(); self.voters.len() as usize];
+        Row {
+            description,
+            servers: self.servers(),
+            config,
+            past: Past { disks, last_id: self.last_id },
+            play: Box::new(move |cluster| self.play(cluster)),
+        }
+    }
+
+    fn servers(self) -> Set {
+        Set::first(self.voters.len() as u8 + u8::from(self.part == Part::Membership))
+    }
+
+    /// The sizes of the commands in a burst. One of them exceeds `bytes`, and so do two others
+    /// together.
+    fn sizes(self) -> [usize; 5] {
+        [0, self.bytes + 1, self.bytes / 2, self.bytes / 2 + 1, 0]
+    }
+
+    /// Returns a disk with a burst of commands that no server knows to be committed.
+    fn disk(self) -> Saved {
+        let Story { term, index, .. } = self;
+        let mut entries = Vec::new();
+        if self.part != Part::Elections {
+            for (bytes, number) in self.sizes().into_iter().zip(self.last_id - 4..) {
+                entries.push(Entry { term, command: Some(command(number, bytes)) });
+            }
+        }
+
+        let hard = Hard { term, vote: None };
+        if index == 0 {
+            return Saved { hard, snap: None, log: Log::of(entries) };
+        }
+        let snap = Snap { index, term, data: Service::default().snapshot(S1, self.bytes) };
+        Saved { hard, snap: Some(snap), log: Log::after((index, term), entries) }
+    }
+
+    fn play(self, cluster: &mut Cluster) -> ScenarioResult {
+        cluster.promote(S1, self.voters, Role::Leader)?;
+        if self.part == Part::Elections {
+            for _ in 0..3 {
+                self.replace_leader(cluster)?;
+            }
+            return Ok(());
+        }
+
+        self.await_delivery(cluster, self.last_id)?;
+        match self.part {
+            Part::Membership => self.change_members(cluster),
+            Part::Snapshots => {
+                self.lag_behind(cluster, self.bytes + 1)?;
+                // The server that has installed a snapshot now sends one.
+                let last = Server(self.voters.len() as u8);
+                cluster.promote(last, self.voters, Role::Leader)?;
+                self.lag_behind(cluster, self.bytes)?;
+                self.restart(cluster)
+            }
+            Part::Persistence => {
+                self.replace_leader(cluster)?;
+                self.restart(cluster)
+            }
+            _ => {
+                self.commit_one_by_one(cluster)?;
+                self.lag_behind(cluster, self.bytes)?;
+                self.replace_leader(cluster)?;
+                if cluster.has_disks() { self.restart(cluster) } else { Ok(()) }
+            }
+        }
+    }
+
+    /// Waits until the connected members have delivered a command. In lab 3A, a read follows.
+    fn await_delivery(self, cluster: &mut Cluster, command: u64) -> ScenarioResult {
+        let leader = cluster.await_leader(cluster.world.connected & self.voters)?;
+        cluster.await_delivery(cluster.world.connected & cluster.members(leader).all(), command)?;
+        if self.part == Part::Reads {
+            let leader = cluster.await_leader(cluster.world.connected)?;
+            cluster.await_read(leader)?;
+        }
+        Ok(())
+    }
+
+    fn commit_one_by_one(self, cluster: &mut Cluster) -> ScenarioResult {
+        for bytes in [self.bytes, self.bytes + 1] {
+            let command = propose(cluster, S1, bytes)?;
+            self.await_delivery(cluster, command)?;
+        }
+        Ok(())
+    }
+
+    /// Proposes commands of all sizes at once, and returns the number of the last one.
+    fn propose_burst(self, cluster: &mut Cluster, leader: Server) -> Result<u64, Expectation> {
+        if self.part != Part::Elections {
+            for bytes in self.sizes() {
+                propose(cluster, leader, bytes)?;
+            }
+        }
+        Ok(cluster.world.last_id)
+    }
+
+    /// Returns the leader and enough other voters to make `count`.
+    fn group(self, leader: Server, count: u32) -> Set {
+        let others = (self.voters - Set::of([leader])).iter();
+        Set::of([leader].into_iter().chain(others).take(count as usize))
+    }
+
+    /// The smallest quorum commits a burst, and the other servers then catch up.
+    fn lag_behind(self, cluster: &mut Cluster, snapshot_bytes: usize) -> ScenarioResult {
+        let leader = cluster.await_leader(self.voters)?;
+        let quorum = self.group(leader, self.voters.len() / 2 + 1);
+        cluster.connect(quorum);
+        let last = self.propose_burst(cluster, leader)?;
+        self.await_delivery(cluster, last)?;
+        if self.part.has_snapshots() {
+            for server in quorum.iter() {
+                cluster.snapshot_bytes(server, snapshot_bytes)?;
+            }
+        }
+
+        cluster.connect(self.voters);
+        self.await_delivery(cluster, last)
+    }
+
+    /// The leader accepts a burst while it is one server short of a quorum. If the others are a
+    /// quorum, they elect a leader that overwrites it.
+    fn replace_leader(self, cluster: &mut Cluster) -> ScenarioResult {
+        let old = cluster.await_leader(self.voters)?;
+        let others = self.voters - Set::of([old]);
+        cluster.connect(self.group(old, (self.voters.len() / 2).max(1)));
+        let mut last = self.propose_burst(cluster, old)?;
+        if self.part == Part::Reads {
+            cluster.read(old)?;
+        }
+        cluster.settle()?;
+
+        if others.len() > 1 {
+            cluster.connect(others);
+            let new = cluster.await_leader(others)?;
+            last = self.propose_burst(cluster, new)?;
+            cluster.settle()?;
+        }
+
+        // The judge checks how the others answer the old leader's heartbeats and its candidacy.
+        cluster.connect(self.voters);
+        cluster.fire(old, Timer::Heartbeat)?;
+        cluster.settle()?;
+        cluster.forget_leader(self.voters)?;
+        cluster.campaign(old, self.voters, Role::Leader)?;
+        if self.part == Part::Elections {
+            return cluster.await_leader(self.voters).map(drop);
+        }
+        self.await_delivery(cluster, last)
+    }
+
+    /// Restarts all servers, then the leader, and then its followers.
+    fn restart(self, cluster: &mut Cluster) -> ScenarioResult {
+        let leader = cluster.await_leader(self.voters)?;
+        let last = cluster.answers(leader).delivered;
+        for server in cluster.world.connected.iter() {
+            cluster.restart(server);
+        }
+        self.await_delivery(cluster, last)?;
+
+        let leader = cluster.await_leader(self.voters)?;
+        cluster.restart(leader);
+        self.await_delivery(cluster, last)?;
+
+        // Nothing tells a leader that a follower has restarted, so this takes another command.
+        let leader = cluster.await_leader(self.voters)?;
+        for follower in (self.voters - Set::of([leader])).iter() {
+            cluster.restart(follower);
+        }
+        let last = propose(cluster, leader, 0)?;
+        self.await_delivery(cluster, last)
+    }
+
+    /// A new server gets the snapshot and a burst, becomes the leader, and replaces s1.
+    fn change_members(self, cluster: &mut Cluster) -> ScenarioResult {
+        let all = self.servers();
+        let new = Server(all.len() as u8);
+        cluster.snapshot_bytes(S1, self.bytes + 1)?;
+        let last = self.propose_burst(cluster, S1)?;
+        cluster.change_voters(S1, all)?;
+        cluster.await_delivery(all, last)?;
+
+        // The successor has not received this command when the transfer starts.
+        let leader = cluster.await_leader(all)?;
+        let last = propose(cluster, leader, self.bytes + 1)?;
+        cluster.transfer(leader, new)?;
+        cluster.await_delivery(all, last)?;
+
+        let voters = all - Set::of([S1]);
+        cluster.change_voters(new, voters)?;
+        cluster.connect(voters);
+        for server in voters.iter() {
+            cluster.restart(server);
+        }
+        cluster.await_delivery(voters, last)?;
+        cluster.await_answers()
+    }
+}
+
+/// Proposes a command to a leader, which must answer with its position. Returns its number.
+fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, Expectation> {
+    let state = cluster.state(leader);
+    let position = (state.last_index + 1, state.term);
+    let id = cluster.propose_bytes(leader, bytes)?;
+
+    // A leader may answer later, for example when the entry is on its disk.
+    let answer = cluster.answers(leader).proposal;
+    let has_wrong_id = answer.is_some() && cluster.world.unanswered.contains(&(leader, id));
+    let is_alone = cluster.world.unanswered.iter().all(|open| *open == (leader, id));
+    let problem = match answer {
+        Some(Err(_)) => "refused it".to_owned(),
+        Some(Ok(_)) if has_wrong_id && is_alone => "answered with another ID".to_owned(),
+        Some(Ok((index, term))) if !has_wrong_id && (index, term) != position => {
+            format!("answered with index {index} and term {term}")
+        }
+        _ => return Ok(id),
+    };
+    Err(unmet(
+        "§5.3",
+        format!("{leader} got the proposal with ID {id}, and {problem}."),
+        format!(
+            "It was the leader, so it should have answered with that ID, index {} and term {}.",
+            position.0, position.1
+        ),
+        cluster.witnesses(Set::of([leader])),
+    ))
+}

@@ -1,0 +1,138 @@
+//! Searches a table without a trace, and then plays the row that fails under the judge.
+
+use crate::loads::Growth;
+use crate::{Part, Row, attempt, has_passed};
+use crate::{exchanges, interruptions, judged, loads, membership, outages};
+use labrpc::{decode, encode};
+use scenario::{Ending, Run, unmet};
+use serde::{Deserialize, Serialize};
+
+/// The prefix of a request for a search. Requests to a core never start with this byte.
+const SEARCH_PREFIX: &[u8] = b"table ";
+/// The number of rows of a large table that are always played under the judge.
+const SAMPLES: usize = 4;
+
+/// A table that is searched without a trace. Its rows have numbers.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Search {
+    Outages(Part),
+    Changes { has_reads: bool },
+    Exchanges(Part),
+    Interruptions(Part),
+    Loads(Part),
+}
+
+/// The first row that failed. It may come from the student's process, so it contains no text.
+#[derive(Serialize, Deserialize)]
+struct Finding {
+    row: u64,
+    /// Set if the row completed, but a core grew.
+    growth: Option<Growth>,
+}
+
+/// Answers a request of the judging program for a search. Returns `None` for other requests.
+pub fn answer(request: &[u8]) -> Option<Vec<u8>> {
+    let search: Search = decode(request.strip_prefix(SEARCH_PREFIX)?).ok()?;
+    Some(encode(&search.first_failure()))
+}
+
+impl Search {
+    pub(crate) fn run(self, name: &'static str) -> Run {
+        let sample_run = judged::play_all(name, self.samples());
+        // If a sample only breaks a rule, the search may find a smaller row that does so.
+        if matches!(
+            sample_run.ending,
+            Ending::Aborted(_) | Ending::Stuck(_) | Ending::ProcessLost { .. }
+        ) {
+            return sample_run;
+        }
+
+        let request = [SEARCH_PREFIX, &encode(&self)].concat();
+        let finding = match judged::ask_other_process(name, request) {
+            None => self.first_failure(),
+            Some(Ok(response)) => {
+                decode(&response).unwrap_or(Some(Finding { row: u64::MAX, growth: None }))
+            }
+            Some(Err(ended)) => return *ended,
+        };
+        match finding {
+            None => sample_run,
+            Some(finding) => self.confirm(name, finding).unwrap_or_else(|| unrepeatable(sample_run)),
+        }
+    }
+
+    /// Plays the row of a finding under the judge. Returns `None` if it does not fail again.
+    fn confirm(self, name: &'static str, finding: Finding) -> Option<Run> {
+        let Some(growth) = finding.growth else {
+            let run = judged::play(name, self.row(finding.row)?);
+            return if has_passed(&run) { None } else { Some(run) };
+        };
+
+        // The start of the row shows what is repeated, and the rest would only lengthen the trace.
+        let start = self.samples().into_iter().nth(finding.row as usize)?;
+        let failure = growth.describe(&self.row(finding.row)?);
+        let run = judged::play(name, start);
+        if !has_passed(&run) {
+            return Some(run);
+        }
+        Some(Run { ending: Ending::Expectation(failure), ..run })
+    }
+
+    fn samples(self) -> Vec<Row> {
+        match self {
+            Search::Outages(part) => outages::rows(part, outages::SHORT_MS),
+            Search::Changes { has_reads } => membership::samples(has_reads),
+            Search::Loads(part) => loads::rows(part, loads::SHORT),
+            Search::Exchanges(_) | Search::Interruptions(_) => {
+                let rows = self.rows();
+                let step = rows.len() / SAMPLES + 1;
+                rows.into_iter().step_by(step).collect()
+            }
+        }
+    }
+
+    fn rows(self) -> Vec<Row> {
+        match self {
+            Search::Outages(part) => outages::rows(part, outages::LONG_MS),
+            Search::Exchanges(part) => exchanges::rows(part),
+            Search::Interruptions(part) => interruptions::rows(part),
+            Search::Loads(part) => loads::rows(part, loads::LONG),
+            // These depend on how the core behaves, so the search finds them as it goes.
+            Search::Changes { .. } => Vec::new(),
+        }
+    }
+
+    fn row(self, number: u64) -> Option<Row> {
+        match self {
+            Search::Changes { has_reads } => membership::row(number, has_reads),
+            _ => self.rows().into_iter().nth(number as usize),
+        }
+    }
+
+    fn first_failure(self) -> Option<Finding> {
+        let (row, growth) = match self {
+            Search::Changes { has_reads } => (membership::first_failure(has_reads)?, None),
+            Search::Loads(part) => loads::first_failure(part)?,
+            _ => (self.rows().iter().position(fails)? as u64, None),
+        };
+        Some(Finding { row, growth })
+    }
+}
+
+fn fails(row: &Row) -> bool {
+    attempt(|| (row.play)(&mut row.start_without_trace())).is_none()
+}
+
+fn unrepeatable(sample_run: Run) -> Run {
+    if !has_passed(&sample_run) {
+        return sample_run;
+    }
+    let failure = unmet(
+        "the handout",
+        "The core failed a case of this test, but passed when the same case was repeated.",
+        "A core should always behave the same way for the same inputs, so store its state in its \
+         fields rather than in a static variable.",
+        Vec::new(),
+    );
+    Run { ending: Ending::Expectation(failure), ..sample_run }
+}

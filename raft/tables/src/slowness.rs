@@ -1,0 +1,121 @@
+//! Servers that are slow, but not down.
+
+use crate::cluster::{Cluster, Packet, Past};
+use crate::set::{Members, S1, S2, Set};
+use crate::{Part, Row};
+use raft::core::{Config, Ms, Req, Role, Timer};
+use scenario::{ScenarioResult, unmet};
+
+/// Less than the shortest election timeout, and so also less than `quorum_check`.
+const SILENCE_MS: Ms = 250;
+/// The time within which a leader must add a new server, or give up on it.
+const MAX_CATCH_UP_MS: Ms = 60_000;
+/// The new server receives one entry in this time, and stays this many entries behind.
+const ENTRY_MS: Ms = 50;
+const BACKLOG: u64 = 12;
+
+/// Returns rows in which a leader's heartbeats arrive, but the replies are delayed.
+pub(crate) fn slow_followers() -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (moment, has_checked) in [("its election", false), ("a quorum check", true)] {
+        rows.push(Row {
+            description: format!("After {moment}, the replies to s1 take {SILENCE_MS} ms."),
+            servers: Set::first(3),
+            config: Part::Elections.config(Set::first(3)),
+            past: Past::default(),
+            play: Box::new(move |cluster| delay_replies(cluster, has_checked)),
+        });
+    }
+    rows
+}
+
+fn delay_replies(cluster: &mut Cluster, has_checked: bool) -> ScenarioResult {
+    cluster.promote(S1, cluster.world.servers, Role::Leader)?;
+    if has_checked {
+        cluster.settle()?;
+        cluster.fire(S1, Timer::Quorum)?;
+    }
+
+    let deadline = cluster.world.now + SILENCE_MS;
+    loop {
+        cluster.deliver_until(&|packet| packet.rep.is_none(), &|_| false)?;
+        if !cluster.is_leader(S1) {
+            return Err(unmet(
+                "thesis §6.2",
+                format!("s1 stepped down after {} ms.", cluster.world.now + SILENCE_MS - deadline),
+                format!(
+                    "It should have waited for `quorum_check`, which is {} ms. Otherwise a slow \
+                     network has no leader.",
+                    cluster.config.quorum_check
+                ),
+                cluster.witnesses(Set::of([S1])),
+            ));
+        }
+        if !cluster.tick(deadline)? {
+            return cluster.settle();
+        }
+    }
+}
+
+/// Returns a row in which the new server receives entries only as fast as they are proposed.
+pub(crate) fn slow_new_server() -> Row {
+    Row {
+        description: format!(
+            "s1 is asked to add s2, which receives an entry every {ENTRY_MS} ms. Commands arrive \
+             just as fast, so s2 stays {BACKLOG} entries behind."
+        ),
+        servers: Set::first(2),
+        config: Config { max_entries: 1, ..Part::Membership.config(Set::first(1)) },
+        past: Past::default(),
+        play: Box::new(add_slow_server),
+    }
+}
+
+fn add_slow_server(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.promote(S1, Set::default(), Role::Leader)?;
+    cluster.commit(S1, Set::default(), BACKLOG as u32)?;
+    cluster.request_change(S1, Members::new(Set::first(2), Set::default()))?;
+
+    while cluster.world.now < MAX_CATCH_UP_MS {
+        if cluster.answers(S1).change.is_some() || cluster.members(S1).is_voter(S2) {
+            return Ok(());
+        }
+        if cluster.state(S1).last_index < cluster.state(S2).last_index + BACKLOG {
+            cluster.propose(S1)?;
+        }
+        pass_one_entry(cluster)?;
+    }
+    Err(unmet(
+        "thesis §4.2.1",
+        format!("After {} s, s1 had neither made s2 a voter nor given up.", MAX_CATCH_UP_MS / 1_000),
+        "It should give up after a fixed number of slow rounds, even if the new server makes \
+         progress. Otherwise that server blocks all later changes.",
+        cluster.witnesses(Set::first(2)),
+    ))
+}
+
+/// Lets [`ENTRY_MS`] pass. The link carries one message with an entry, and queues two more.
+fn pass_one_entry(cluster: &mut Cluster) -> ScenarioResult {
+    let deadline = cluster.world.now + ENTRY_MS;
+    loop {
+        cluster.deliver_until(&|packet| !carries_entry(packet), &|_| false)?;
+        if !cluster.tick(deadline)? {
+            break;
+        }
+    }
+
+    let mut waiting = cluster.take(&carries_entry).into_iter();
+    let next = waiting.next();
+    cluster.world.packets.extend(waiting.by_ref().take(2));
+    for overflow in waiting {
+        cluster.lose(overflow);
+    }
+    match next {
+        Some(packet) => cluster.deliver(packet),
+        None => Ok(()),
+    }
+}
+
+fn carries_entry(packet: &Packet) -> bool {
+    packet.rep.is_none() && matches!(&packet.req, Req::Append(args) if !args.entries.is_empty())
+}
