@@ -28,9 +28,9 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n  \
                       cargo kit mutants --seed-sets 10\n\nA mutant is killed if it costs points \
-                      under the default rubric.\n\nExit codes: 0 every mutant was killed by an \
-                      expected rule or scenario, with every set of seeds; 1 some were not; 2 the \
-                      command could not run."
+                      under the default rubric.\n\nExit codes: 0 every mutant was killed in its own \
+                      part, by an expected rule or scenario, with every set of seeds; 1 some were \
+                      not; 2 the command could not run."
     )]
     Mutants(MutantsArguments),
     /// Generate all small mutations of the solution, run all scenarios, and list the mutants that
@@ -156,6 +156,9 @@ pub struct GeneratedArguments {
     /// reference's.
     #[arg(long)]
     pub full: bool,
+    /// Run only the tests that need no seed, and only those of the mutated function's part.
+    #[arg(long, conflicts_with = "seeds")]
+    pub own_part: bool,
     /// Fail if a mutant survives that grading/harmless.toml does not list.
     #[arg(long)]
     pub check: bool,

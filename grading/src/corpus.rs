@@ -42,6 +42,9 @@ pub struct Mutant {
     /// `equivalent`.
     #[serde(default)]
     pub expect: Vec<String>,
+    /// The part in which it must cost points. By default, the last part in which students write one
+    /// of the edited functions; `None` if the kit provides all of them.
+    pub part: Option<String>,
     /// For an equivalent mutant: why no run can distinguish it from the reference. Every scenario
     /// must then pass.
     pub equivalent: Option<String>,
@@ -114,6 +117,7 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
         (package, names)
     });
     let scenarios: Scenarios = scenarios.collect();
+    let parts = parts_of_functions(files, &student_files);
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
     for (id, mutant) in read::<Mutant>(files, MUTANTS_DIR)? {
         let file_error = |error| invalid_file_error(MUTANTS_DIR, &id, error);
@@ -126,7 +130,12 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
         check(&mutant, &scenarios).map_err(file_error)?;
         let edited = edited_files(&mutant.edits, &sources).map_err(file_error)?;
         let kit = edited.iter().any(|file| !student_paths.contains(&file.as_str()));
-        if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
+        let part = own_part(&mutant, &edited, &parts);
+        if let Some(part) = &part {
+            check_part(part, &mutant.package, &scenarios).map_err(file_error)?;
+        }
+        if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, part, ..mutant })
+        {
             return Err(file_error(anyhow!(
                 "{} has the same number; choose a different one",
                 other.id
@@ -134,6 +143,46 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
         }
     }
     Ok(mutants.into_values().collect())
+}
+
+/// The part in which students write each function, by file and unqualified name.
+type Parts = BTreeMap<(String, String), String>;
+
+fn parts_of_functions(files: &Files, student_files: &StudentFiles) -> Parts {
+    let mut parts = Parts::new();
+    for path in student_files.files() {
+        let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+        // `cargo labs check-starter` reports invalid markers.
+        for region in mutants::regions::find(&text).unwrap_or_default() {
+            parts.insert((path.to_owned(), region.function), region.lab);
+        }
+    }
+    parts
+}
+
+fn own_part(mutant: &Mutant, edited_files: &[String], parts: &Parts) -> Option<String> {
+    if mutant.part.is_some() || mutant.equivalent.is_some() {
+        return mutant.part.clone();
+    }
+    let mut last = None;
+    for edit in &mutant.edits {
+        let function = edit.item.rsplit("::").next().unwrap_or_default();
+        for file in edited_files {
+            last = last.max(parts.get(&(file.clone(), function.to_owned())));
+        }
+    }
+    last.cloned()
+}
+
+fn check_part(part: &str, package: &str, scenarios: &Scenarios) -> anyhow::Result<()> {
+    let prefix = format!("{part}_");
+    if scenarios[package].iter().any(|name| name.starts_with(&prefix)) {
+        return Ok(());
+    }
+    bail!(
+        "the mutant must cost points in {part}, but the package {package} has no tests of that \
+         part; change `package`, or set `part` to the first part in which the bug does harm"
+    )
 }
 
 /// Reads the variants from these workspace files.

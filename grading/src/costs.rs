@@ -13,8 +13,8 @@ const HALF_LAB_POINTS: f64 = 50.0;
 const INTRODUCTION: &str = "
 ## What a bug costs
 
-Each lab is worth 100 points under [the default rubric](../labs/book/instructors/points.md#points). A planted bug is listed under the first
-lab in which a test fails. The costs are lower bounds, because each bug ran only with as many seeds as it took to catch it.
+Each lab is worth 100 points under [the default rubric](../labs/book/instructors/points.md#points). The costs are lower bounds, because
+each bug ran only in its own part, and only with as many seeds as it took to catch it.
 
 | lab | bugs | median cost | bugs that cost more than half of the lab |
 |---|---:|---:|---:|

@@ -76,6 +76,9 @@ pub struct MutantLine {
     pub as_expected: bool,
     /// Whether it is declared equivalent to the reference.
     pub equivalent: bool,
+    /// The part in which it must cost points, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
     /// The points that the findings cost in each part, under the default rubric.
@@ -140,13 +143,19 @@ pub struct SkippedRuns {
 
 impl MutantLine {
     /// Returns whether this is the desired result: killed as expected, or equivalent and not
-    /// killed. A kill must not depend on luck.
+    /// killed. A kill must be in its own part, and must not depend on luck.
     pub fn is_ok(&self) -> bool {
         let expected =
             if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
         self.verdict == expected
             && self.as_expected
+            && self.missed_part().is_none()
             && !matches!(self.luck, Some(Luck::Missed { .. }))
+    }
+
+    /// Returns its own part if it costs no points there.
+    pub fn missed_part(&self) -> Option<&str> {
+        self.part.as_deref().filter(|part| !self.costs.contains_key(*part))
     }
 
     /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most

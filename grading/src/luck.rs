@@ -1,4 +1,5 @@
-//! `cargo kit mutants --seed-sets`: checks that a mutant costs points whatever the seeds.
+//! `cargo kit mutants --seed-sets`: checks that a mutant costs points in its own part, whatever the
+//! seeds.
 //!
 //! A mutant that a scenario without seeds catches needs no further run. Otherwise each set of seeds
 //! runs until its first failure, starting with the scenario that caught the mutant last.

@@ -141,6 +141,9 @@ fn verdict(line: &MutantLine) -> String {
         MutantVerdict::NotJudged => "NOT JUDGED".to_owned(),
         MutantVerdict::NotBuilt => "DOES NOT COMPILE".to_owned(),
         MutantVerdict::Killed if line.equivalent => format!("{detectors}; DECLARED EQUIVALENT"),
+        MutantVerdict::Killed if line.missed_part().is_some() => {
+            format!("{detectors}; NOT IN ITS OWN PART")
+        }
         MutantVerdict::Killed if !line.as_expected => {
             format!("{detectors}; EXPECTED {}", line.expect.join(" or "))
         }
@@ -158,6 +161,9 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
             MutantVerdict::Survived => format!("No scenario catches it, but {expected} should."),
             MutantVerdict::Killed if line.equivalent => {
                 "It is declared equivalent to the reference, but it is not.".to_owned()
+            }
+            MutantVerdict::Killed if line.missed_part().is_some() => {
+                format!("It costs points, but none in {}.", line.missed_part().unwrap_or_default())
             }
             MutantVerdict::Killed if line.as_expected => {
                 line.luck.as_ref().and_then(Luck::describe_miss).unwrap_or_default()
@@ -216,6 +222,10 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         (
             count(|line| line.verdict == MutantVerdict::Killed && !line.as_expected),
             "not killed as expected",
+        ),
+        (
+            count(|line| line.verdict == MutantVerdict::Killed && line.missed_part().is_some()),
+            "not killed in their own part",
         ),
         (equivalent, "declared equivalent"),
     ] {

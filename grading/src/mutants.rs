@@ -5,7 +5,7 @@ use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::MutantsArguments;
 use crate::combined::{self, Change};
 use crate::corpus::{self, Mutant, Variant};
-use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict};
+use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict, SkippedRuns};
 use crate::{costs, luck, matrix, parallel};
 use labs::cli::Format;
 use labs::error::CliError;
@@ -37,6 +37,7 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     if !arguments.scenario.is_empty() {
         for mutant in mutants.iter_mut().filter(|mutant| mutant.equivalent.is_none()) {
             mutant.expect = bench::scenario_names(&bench.reference[&mutant.package]);
+            mutant.part = None;
         }
     }
 
@@ -51,15 +52,15 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let work = |job: usize, mutant: &Mutant| {
         let mut luck = None;
         let run = |suites: &[Suite]| {
+            let own_suites = of_own_part(suites, mutant);
             let attempt = match arguments.full {
                 true => attempt::run(suites, seeds, limits)?,
-                false => attempt::run_until(suites, seeds, limits, |findings| {
-                    is_caught_as_expected(mutant, findings)
-                })?,
+                false => run_own_part_first(suites, &own_suites, mutant, seeds, limits)?,
             };
-            let is_caught = !costs::by_part(&bench.tests, &attempt.findings).is_empty();
+            let is_caught = own_findings(mutant, &attempt.findings).any(Finding::kills);
             if let Some(sets) = arguments.seed_sets.filter(|_| is_caught) {
-                luck = Some(luck::check(suites, &attempt.findings, sets.get(), seeds, limits)?);
+                luck =
+                    Some(luck::check(&own_suites, &attempt.findings, sets.get(), seeds, limits)?);
             }
             Ok(attempt)
         };
@@ -86,6 +87,49 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     }
     let all_ok = lines.iter().all(MutantLine::is_ok);
     Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Returns these suites with only the scenarios of the mutant's own part.
+fn of_own_part(suites: &[Suite], mutant: &Mutant) -> Vec<Suite> {
+    let mut suites = suites.to_vec();
+    if let Some(part) = &mutant.part {
+        for suite in &mut suites {
+            suite.scenarios.retain(|scenario| scenario.part == *part);
+        }
+    }
+    suites
+}
+
+/// Runs the other parts' scenarios only if the mutant's own part does not catch it as expected.
+fn run_own_part_first(
+    suites: &[Suite],
+    own_suites: &[Suite],
+    mutant: &Mutant,
+    seeds: u64,
+    limits: Limits,
+) -> Result<Attempt, CliError> {
+    let is_sufficient = |findings: &[Finding]| is_caught_as_expected(mutant, findings);
+    let mut attempt = attempt::run_until(own_suites, seeds, limits, is_sufficient)?;
+    let own_names = bench::scenario_names(own_suites);
+    let mut other_suites = suites.to_vec();
+    for suite in &mut other_suites {
+        suite.scenarios.retain(|scenario| !own_names.contains(&scenario.name));
+    }
+
+    if is_sufficient(&attempt.findings) {
+        let skipped = attempt.skipped.get_or_insert(SkippedRuns { seeds, not_run: Vec::new() });
+        skipped.not_run.extend(bench::scenario_names(&other_suites));
+        return Ok(attempt);
+    }
+    let others = attempt::run_until(&other_suites, seeds, limits, is_sufficient)?;
+    attempt.findings.extend(others.findings);
+    attempt.findings.sort_by(|left, right| left.scenario.cmp(&right.scenario));
+    Ok(Attempt { runs: attempt.runs + others.runs, skipped: others.skipped, ..attempt })
+}
+
+fn own_findings<'a>(mutant: &Mutant, findings: &'a [Finding]) -> impl Iterator<Item = &'a Finding> {
+    let prefix = mutant.part.as_ref().map_or(String::new(), |part| format!("{part}_"));
+    findings.iter().filter(move |finding| finding.scenario.starts_with(&prefix))
 }
 
 /// Reports which mutants and variants do not compile.
@@ -148,6 +192,7 @@ pub fn result_line(mutant: &Mutant, tests: &[Listed], trial: TrialResult) -> Mut
         expect: mutant.expect.clone(),
         as_expected,
         equivalent: mutant.equivalent.is_some(),
+        part: mutant.part.clone(),
         findings,
         costs,
         luck: None,

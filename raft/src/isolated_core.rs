@@ -8,7 +8,9 @@
 //! Responses are never trusted. An invalid one makes the server panic with an explanation, as in
 //! [`sanity`](crate::sanity).
 
-use crate::core::{Config, Core, Effect, Entry, Index, Input, Log, Membership, Saved, Server, State};
+use crate::core::{
+    Config, Core, Effect, Entry, Index, Input, Log, Membership, Saved, Server, State,
+};
 use labrpc::{decode, encode};
 use std::fmt::Debug;
 

@@ -18,6 +18,7 @@ use labs::error::CliError;
 use mutants::compile;
 use mutants::sources::{self, GeneratedMutant, Sources};
 use mutants::tree::Tree;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 /// The packages with scenarios.
@@ -63,7 +64,7 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         };
         let missed: Vec<GeneratedMutant> =
             rows.iter().filter(is_missed).map(|(generated, _)| generated.clone()).collect();
-        if missed.is_empty() {
+        if missed.is_empty() || arguments.own_part {
             continue;
         }
         for (generated, outcome) in
@@ -127,9 +128,15 @@ fn run_all(
     generated: Vec<GeneratedMutant>,
 ) -> Result<Vec<(GeneratedMutant, Outcome)>, CliError> {
     let candidate_count = generated.len();
-    let (mutants, suites) = compile::build(tree, sources, package, "generated", generated)?;
+    let (mutants, mut suites) = compile::build(tree, sources, package, "generated", generated)?;
     eprintln!("{package}: {} of {candidate_count} changes compile", mutants.len());
-    let runner = run::Runner::new(&suites, arguments.seeds.get(), arguments.full)?;
+    if arguments.own_part {
+        let parts = BTreeSet::from_iter(mutants.iter().map(|mutant| &mutant.lab));
+        for suite in &mut suites {
+            suite.scenarios.retain(|scenario| !scenario.seeded && parts.contains(&scenario.part));
+        }
+    }
+    let runner = run::Runner::new(&suites, arguments)?;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let numbered_mutants: Vec<(usize, GeneratedMutant)> = (1..).zip(mutants).collect();
     let work = |_, (number, mutant): &(usize, GeneratedMutant)| {

@@ -5,6 +5,7 @@
 
 use super::GeneratedMutant;
 use crate::attempt;
+use crate::cli::GeneratedArguments;
 use crate::json_lines::{Finding, Observation};
 use crate::parallel;
 use labs::error::CliError;
@@ -53,6 +54,8 @@ pub(super) struct Runner<'a> {
     seeds: u64,
     /// Whether to run everything, even on mutants that appear to be equivalent.
     full: bool,
+    /// Whether a mutant faces only the scenarios of its own part.
+    own_part: bool,
     /// The trace hash of each of the reference's runs.
     reference: BTreeMap<(String, u64), String>,
     /// The markers of the blocks that each scenario enters.
@@ -63,7 +66,12 @@ pub(super) struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     /// Runs the reference, and creates a runner that compares mutants with it.
-    pub(super) fn new(suites: &'a [Suite], seeds: u64, full: bool) -> Result<Runner<'a>, CliError> {
+    pub(super) fn new(
+        suites: &'a [Suite],
+        arguments: &GeneratedArguments,
+    ) -> Result<Runner<'a>, CliError> {
+        let GeneratedArguments { full, own_part, .. } = *arguments;
+        let seeds = if own_part { 1 } else { arguments.seeds.get() };
         let mut reference = BTreeMap::new();
         let mut covered = BTreeMap::new();
         for Suite { binary, scenarios } in suites {
@@ -102,6 +110,7 @@ impl<'a> Runner<'a> {
             suites,
             seeds,
             full,
+            own_part,
             reference,
             covered_blocks: covered,
             kill_counts: Mutex::default(),
@@ -136,6 +145,7 @@ impl<'a> Runner<'a> {
                 if stage > 1
                     && differing_runs.is_empty()
                     && !self.full
+                    && !self.own_part
                     && mutant.lab != REAL_SERVER_PART
                 {
                     break;
@@ -233,6 +243,7 @@ impl<'a> Runner<'a> {
         let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) = scenarios
             .iter()
             .filter(reaches_change)
+            .filter(|scenario| !self.own_part || scenario.part == mutant.lab)
             .partition(|scenario| attempt::is_slow(scenario));
         quick_scenarios.sort_by_key(|scenario| {
             (std::cmp::Reverse(kill_count_of(&scenario.name)), scenario.part != mutant.lab)

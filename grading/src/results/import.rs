@@ -45,8 +45,8 @@ pub fn lines(
                         "it covers only some scenarios; run the command without --scenario",
                     ));
                 }
-                let origin =
-                    Origin::new(&course.workspace.root, header.command, header.commit.as_deref());
+                let (commit, tests) = (header.commit.as_deref(), header.scenarios.len());
+                let origin = Origin::new(&course.workspace.root, header.command, commit, tests);
                 origins.insert(header.package, origin);
             }
             Line::Mutant(line) => {
@@ -96,13 +96,15 @@ pub fn soak(
     let labs: String = report.labs.iter().map(|lab| format!(" {lab}")).collect();
     let from = if report.from == 0 { String::new() } else { format!(" --from {}", report.from) };
     let command = format!("cargo labs soak{labs}{from} --seeds {}", report.seeds);
-    let origin = Origin::new(&course.workspace.root, command, report.commit.as_deref());
+    let origin = Origin::new(&course.workspace.root, command, report.commit.as_deref(), 0);
     for totals in report.scenarios {
         let package = package_of(&course.files, &totals.name)
             .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;
         let failures =
             report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
         let failures = failures.map(|failing| failing.replay.clone()).collect();
+        let tests = corpus::scenarios(&course.files, &package).len();
+        let origin = Origin { tests, ..origin.clone() };
         replace(
             &mut all_results.entry(package).or_default().soak,
             &origin,

@@ -54,11 +54,14 @@ pub struct Origin {
     /// The date of that commit, if git could determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub date: Option<String>,
+    /// The number of scenarios that the package had; 0 if it was not recorded.
+    #[serde(default)]
+    pub tests: usize,
 }
 
 impl Origin {
     /// Creates an origin for the results of running `command` at the given commit.
-    pub fn new(root: &Path, command: String, commit: Option<&str>) -> Origin {
+    pub fn new(root: &Path, command: String, commit: Option<&str>, tests: usize) -> Origin {
         let date_of = |commit: &str| {
             let commit = commit.trim_end_matches("-dirty");
             Git::at(root).run(&["show", "--no-patch", "--format=%cs", commit]).ok()
@@ -67,6 +70,7 @@ impl Origin {
             command,
             commit: commit.unwrap_or("unknown").to_owned(),
             date: commit.and_then(date_of),
+            tests,
         }
     }
 }
@@ -97,6 +101,9 @@ pub struct MutantResult {
     /// Whether it was caught by something other than the expected rules or scenarios.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unexpected: bool,
+    /// The part in which it must cost points, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
     /// The points that it costs in each part. More seeds may reveal more failures.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub costs: BTreeMap<String, f64>,
@@ -120,14 +127,17 @@ impl MutantResult {
             scenarios: failures.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
+            part: line.part.clone(),
             costs: line.costs.clone(),
             luck: line.luck.clone(),
         }
     }
 
-    /// Returns whether it costs points.
+    /// Returns whether it costs points: in its own part, if it has one.
     pub fn is_caught(&self) -> bool {
-        self.verdict == MutantVerdict::Killed && self.costs.values().any(|cost| *cost > 0.0)
+        let mut costs = self.costs.iter().filter(|(_, cost)| **cost > 0.0);
+        self.verdict == MutantVerdict::Killed
+            && costs.any(|(part, _)| self.part.as_ref().is_none_or(|own| own == part))
     }
 }
 

@@ -19,8 +19,8 @@ use tracecheck::Witness;
 /// A client and its host.
 pub struct Client {
     pub(crate) host: Rc<dyn Host>,
-    program: Program<ClientProgram>,
-    /// `None` if the client runs in this process.
+    pub(crate) program: Program<ClientProgram>,
+    /// `None` if the client runs in this process, or records nothing.
     history: Option<Rc<RefCell<History>>>,
 }
 
@@ -40,7 +40,8 @@ impl Client {
         let history: Rc<RefCell<History>> = Rc::default();
         let shared_history = history.clone();
         let is_remote = program.audit(move |event| shared_history.borrow_mut().admit(event));
-        Client { host, program, history: is_remote.then_some(history) }
+        let is_audited = is_remote && host.recorder().is_enabled();
+        Client { host, program, history: is_audited.then_some(history) }
     }
 
     pub async fn get(&mut self, key: &str) -> Result<String, KvError> {
@@ -124,6 +125,11 @@ impl RawClient {
 
     pub(crate) async fn sleep_ms(&self, ms: u64) {
         self.sim.sleep(Duration::from_millis(ms)).await;
+    }
+
+    /// Skips operation IDs, as if the client had run that many gets.
+    pub(crate) fn continue_after(&self, op_id: u64) {
+        self.last_op_id.set(op_id);
     }
 
     /// Starts an operation and records its invocation.

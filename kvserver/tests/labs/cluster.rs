@@ -1,6 +1,7 @@
 //! A simulated cluster of replicated servers, and its clients.
 
 use crate::client::{Client, RawClient, connect};
+use crate::programs::memory::{EMPTY_SNAPSHOT, START_EMPTY};
 use crate::programs::{self, RunningServer, START_REPLICATED, ServerSettings};
 use crate::repeats::Store;
 use crate::setup::Setup;
@@ -11,7 +12,8 @@ use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{End, Host};
 use labrpc_sim::{Link, Sim};
 use monitors::kv::Counts;
-use raft::core::{Role, Server};
+use raft::core::{Hard, Log, Role, Saved, Server, Snap};
+use raft::storage::Storage;
 use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,15 +49,38 @@ impl Cluster {
             helper_host,
             counts,
         };
+        let disk = cluster.initial_disk();
         for server in cluster.all() {
-            cluster.start_server(server);
+            let host = cluster.sim.start(server.into());
+            if let Some(saved) = &disk {
+                Storage::open(host.disk()).expect("the disk is empty").fill(saved.clone());
+            }
+            cluster.start_on(host, server);
         }
         cluster
     }
 
+    /// Returns the disk of a cluster that has been running for a long time, but has no keys.
+    fn initial_disk(&self) -> Option<Saved> {
+        let Setup { first_term: term, first_index: index, .. } = *self.setup;
+        if term == 0 {
+            return None;
+        }
+        let mut saved = Saved { hard: Hard { term, vote: None }, ..Saved::default() };
+        if index > 0 {
+            let program = programs::start(&self.sim, self.helper_host(), &START_EMPTY, ());
+            saved.snap = Some(Snap { index, term, data: program.call(&EMPTY_SNAPSHOT, ()) });
+            saved.log = Log::after((index, term), Vec::new());
+        }
+        Some(saved)
+    }
+
     /// Starts a server, or restarts it after a crash.
     pub(crate) fn start_server(&self, me: Server) {
-        let host = self.sim.start(me.into());
+        self.start_on(self.sim.start(me.into()), me);
+    }
+
+    fn start_on(&self, host: Rc<dyn Host>, me: Server) {
         let settings =
             ServerSettings { me, config: self.setup.config(), limits: self.setup.limits };
         let program = programs::start(&self.sim, host, &START_REPLICATED, settings);
@@ -285,6 +310,10 @@ impl Cluster {
 }
 
 impl Store for Cluster {
+    fn sim(&self) -> &Sim {
+        &self.sim
+    }
+
     fn new_raw_client(&self) -> RawClient {
         self.raw_client()
     }

@@ -22,7 +22,9 @@ fn simulate_boxed(
     setup: Setup,
     main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>,
 ) -> Run {
-    let setting = setup.setting(seed, Durability::Real, &[]);
+    // K5 replays the whole log, which the trace lacks if the servers start from a snapshot.
+    let exemptions: &[&str] = if setup.first_index > 0 { &["K5"] } else { &[] };
+    let setting = setup.setting(seed, Durability::Real, exemptions);
     let counts = Counts::default();
     let observer = counts.clone();
     scenario::judged(

@@ -4,6 +4,7 @@
 mod every_operation;
 mod outages;
 mod retries;
+mod timing;
 
 use crate::adversary;
 use crate::check::{check_value, describe, design_violation, ok};
@@ -13,6 +14,7 @@ use crate::lone::{SERVER, SingleServerWorld};
 use crate::programs::STATE_BYTES;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
+use crate::{extremes, level};
 use futures::future::join;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response};
 use kvclient::remote::Remote;
@@ -39,6 +41,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         adversary::ADVERSARY,
         every_operation::EVERY_OPERATION,
         outages::LONG_OUTAGES,
+        extremes::LAB1,
+        level::LAB1,
+        timing::TIMING,
     ]
 }
 

@@ -2,8 +2,8 @@
 
 mod clients;
 mod failover;
-mod late_replies;
 mod outages;
+mod reads;
 mod small_clusters;
 mod timeouts;
 mod waiting;
@@ -15,6 +15,7 @@ use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
+use crate::{extremes, level};
 use futures::future::join;
 use kvclient::protocol::KvCall;
 use labrpc_sim::Link;
@@ -61,11 +62,17 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         small_clusters::TWO_SERVERS,
         small_clusters::SLOW_NETWORK,
         ADVERSARY,
-        late_replies::LATE_REPLIES,
+        reads::LATE_REPLIES,
         failover::EVERY_OPERATION,
         failover::UNCONFIRMED_READS,
         failover::UNCOMMITTED_WRITES,
         outages::LONG_OUTAGES,
+        reads::EXTREMES,
+        reads::INTERRUPTIONS,
+        reads::LEVEL_STATE,
+        extremes::LAB3A,
+        level::LAB3A,
+        outages::ANNOUNCEMENTS,
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Lab 3B: snapshots of the service.
 
 mod every_operation;
+mod extremes;
 
 use crate::adversary::replicated;
 use crate::check::{check_value, ok};
@@ -8,6 +9,7 @@ use crate::client::RawClient;
 use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
+use crate::level;
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use kvclient::protocol::{KvCall, Request, Response};
@@ -37,6 +39,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         MANY_SESSIONS,
         ADVERSARY,
         every_operation::EVERY_OPERATION,
+        extremes::EXTREMES,
+        level::LAB3B,
     ]
 }
 

@@ -3,6 +3,7 @@
 
 mod cost;
 mod disk;
+mod gaps;
 mod processes;
 mod servers;
 
@@ -27,6 +28,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         BIT_FLIP,
         BATCHES_AFTER_GAP,
         LONG_DAMAGE,
+        gaps::EVERY_GAP,
+        gaps::EXTREMES,
     ]
 }
 

@@ -65,14 +65,20 @@ impl SingleServerWorld {
             host: self.host.clone(),
             first_arrival: first_arrival.clone(),
             why: Refusal::Busy,
+            taken: false,
         });
         first_arrival
     }
 
     /// Makes the server refuse every request immediately from now on.
     pub(crate) fn refuse_all(&self, why: Refusal) {
+        self.refuse_all_as(why, false);
+    }
+
+    /// Like [`refuse_all`](Self::refuse_all). With `taken`, the requests may still take effect.
+    pub(crate) fn refuse_all_as(&self, why: Refusal, taken: bool) {
         let first_arrival = Rc::new(Cell::new(self.host.recorder().last()));
-        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival, why });
+        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival, why, taken });
     }
 
     /// Starts the next client.
@@ -106,6 +112,10 @@ impl SingleServerWorld {
 }
 
 impl Store for SingleServerWorld {
+    fn sim(&self) -> &Sim {
+        &self.sim
+    }
+
     fn new_raw_client(&self) -> RawClient {
         RawClient::start(&self.sim, self.next_host())
     }
@@ -125,6 +135,7 @@ struct RefusingServer {
     host: Rc<dyn Host>,
     first_arrival: Rc<Cell<Option<Stamp>>>,
     why: Refusal,
+    taken: bool,
 }
 
 impl Handlers for RefusingServer {
@@ -136,13 +147,13 @@ impl Handlers for RefusingServer {
             self.first_arrival.set(Some(arrival));
             return std::future::pending().await;
         }
-        let outcome = KvOutcome::Failed {};
+        let outcome = if self.taken { KvOutcome::Unknown {} } else { KvOutcome::Failed {} };
         record(if call.is_get() {
             Event::GetResult { op, outcome }
         } else {
             Event::PutResult { op, outcome }
         });
-        Response::Refused { why: self.why, taken: false }
+        Response::Refused { why: self.why, taken: self.taken }
     }
 
     async fn forward(&self, _: Server, _: Request) -> Response {

@@ -1,6 +1,7 @@
 //! The servers and clients of labs 1 and 3, as [`Program`]s. Only this module and its submodules,
 //! which serve labs 5 and 6, may call students' code, or decode a type that students can change.
 
+pub(crate) mod memory;
 pub(crate) mod recovery;
 pub(crate) mod shards;
 
@@ -29,11 +30,13 @@ pub(crate) const RAFT: &str = "raft";
 /// Everything that can run in a process of its own.
 pub(crate) static PROGRAMS: Programs = Programs {
     services: &[RAFT, SERVICE, GROUP_SERVICE, LAYOUT_SERVICE],
-    entries: &[ENTRIES, recovery::ENTRIES, shards::ENTRIES],
-    // A table of lab 3A steps Raft's cores.
+    entries: &[ENTRIES, memory::ENTRIES, recovery::ENTRIES, shards::ENTRIES],
+    // The tables of lab 3A step Raft's cores.
     fallback: || {
         let mut core = CoreServer::default();
-        Box::new(move |request| core.answer(request))
+        Box::new(move |request| {
+            raft_tables::answer(request).unwrap_or_else(|| core.answer(request))
+        })
     },
 };
 

@@ -6,15 +6,19 @@
 
 use crate::check::describe;
 use crate::client::RawClient;
-use kvclient::protocol::{KvCall, KvOutcome, Request, Response};
-use labrpc::schema::Stamp;
+use kvclient::protocol::{KvCall, KvOutcome, MAX_OPERATION_BYTES, Request, Response};
+use labrpc::schema::{Node, Quoted, Stamp};
+use labrpc_sim::Sim;
 use raft::core::Server;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use tracecheck::Witness;
 
 /// A store to which requests are sent without a clerk.
 pub(crate) trait Store {
+    fn sim(&self) -> &Sim;
+
     fn new_raw_client(&self) -> RawClient;
 
     fn all_servers(&self) -> Vec<Server>;
@@ -41,6 +45,8 @@ pub(crate) struct Row(&'static str, &'static str, Call, &'static str, &'static s
 /// Text that breaks an encoding with separators or without escapes.
 const ODD_TEXT: &str = " ü\n=,;:\"\\\0 ";
 
+const APPEND: Row = Row("append", "a", Call::Append("b"), "ab", "x");
+
 /// The rows in which a second execution changes data come first, because that is the worse failure.
 const ROWS: &[Row] = &[
     Row("put-new", "", Call::Put("a"), "a", "x"),
@@ -49,7 +55,7 @@ const ROWS: &[Row] = &[
     Row("put-empty", "a", Call::Put(""), "", "x"),
     Row("put-empty-to-missing", "", Call::Put(""), "", "x"),
     Row("put-odd-text", "a", Call::Put(" "), " ", ODD_TEXT),
-    Row("append", "a", Call::Append("b"), "ab", "x"),
+    APPEND,
     Row("append-to-missing", "", Call::Append("a"), "a", ""),
     Row("delete", "a", Call::Delete, "", "a"),
     Row("delete-missing", "", Call::Delete, "", "x"),
@@ -71,6 +77,22 @@ const ROWS: &[Row] = &[
 
 /// Keys that are not named after their row, one for each [`Progress`].
 const ODD_KEYS: [&str; 3] = ["", " ", ODD_TEXT];
+
+/// The sizes at which other implementations split messages, writes and snapshots.
+pub(crate) const THRESHOLDS: [usize; 4] = [32 << 10, 64 << 10, 128 << 10, 1 << 20];
+pub(crate) const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
+
+/// Returns a value that just exceeds a threshold, or else the largest one that a request can carry.
+pub(crate) fn largest_request(threshold: usize) -> &'static str {
+    const KEY_BYTES: usize = 20;
+    large_value((threshold + 1).min(MAX_OPERATION_BYTES - KEY_BYTES))
+}
+
+/// Returns a value of this size, up to one byte more than the last threshold.
+fn large_value(bytes: usize) -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| "abcdefghijklmnopqrstuvw".repeat(50_000));
+    &TEXT[..bytes]
+}
 
 impl Row {
     /// Whether the key is missing when the call is repeated.
@@ -153,21 +175,79 @@ impl<'a, S: Store> Repeats<'a, S> {
                 // The last digit selects the shard. Shard 9 ends up with sessions, but no keys.
                 let shard = if row.ends_empty() { 9 } else { self.cases.len() % 9 };
                 let key = format!("{}-{}{shard}", row.0, progress as u8);
-                self.execute_case(row, progress, &key).await?;
+                self.execute_case(self.store.new_raw_client(), row, progress, &key).await?;
             }
         }
         if is_selected(ROWS[0]) {
             for (progress, key) in PROGRESS.into_iter().zip(ODD_KEYS) {
-                self.execute_case(ROWS[0], progress, key).await?;
+                self.execute_case(self.store.new_raw_client(), ROWS[0], progress, key).await?;
             }
         }
         Ok(())
     }
 
-    async fn execute_case(&mut self, row: Row, progress: Progress, key: &str) -> ScenarioResult {
+    /// Executes an append for every kind of progress.
+    pub(crate) async fn execute_appends(&mut self) -> ScenarioResult {
+        for progress in PROGRESS {
+            let key = format!("append-{}", self.cases.len());
+            self.execute_case(self.store.new_raw_client(), APPEND, progress, &key).await?;
+        }
+        Ok(())
+    }
+
+    /// Executes writes that make a request, a value and a response just exceed `bytes`.
+    pub(crate) async fn execute_large(&mut self, bytes: usize) -> ScenarioResult {
+        let (request, large) = (largest_request(bytes), large_value(bytes + 1));
+        let (start, end) = large.split_at(request.len() - 1);
+        let rows = [
+            Row("large-put", "a", Call::Put(request), request, "x"),
+            Row("large-append", start, Call::Append(end), large, start),
+        ];
+        for row in rows {
+            // Both keys are in shard 5.
+            let key = format!("{}-5", row.0);
+            self.execute_case(self.store.new_raw_client(), row, Progress::Waiting, &key).await?;
+        }
+        Ok(())
+    }
+
+    /// Executes writes whose IDs are next to `boundary`, or would equal earlier ones if they
+    /// wrapped around there.
+    pub(crate) async fn execute_around(&mut self, boundary: u64) -> ScenarioResult {
+        // The request follows a put, so its ID is the second one after `last_op_id`.
+        for last_op_id in boundary - 3..boundary {
+            for progress in PROGRESS {
+                let client = self.store.new_raw_client();
+                client.continue_after(last_op_id);
+                let key = format!("op-{}-{}", last_op_id + 2, progress as u8);
+                self.execute_case(client, APPEND, progress, &key).await?;
+            }
+        }
+
+        let client = self.store.new_raw_client();
+        let key = "wrapped-op-0".to_owned();
+        self.run(&client, KvCall::Put { key: key.clone(), value: "0".to_owned() }).await?;
+        client.continue_after(boundary);
+        self.execute_case(client, APPEND, Progress::Waiting, &key).await?;
+
+        // Client IDs have 32 bits, so the second boundary is the sign bit.
+        let sim = self.store.sim();
+        for id in [1_000, 1_000 + boundary.min(1 << 31) as u32] {
+            let client = RawClient::start(sim, sim.start(Node::Client(id)));
+            self.execute_case(client, APPEND, Progress::Waiting, &format!("client-{id}-0")).await?;
+        }
+        Ok(())
+    }
+
+    async fn execute_case(
+        &mut self,
+        client: RawClient,
+        row: Row,
+        progress: Progress,
+        key: &str,
+    ) -> ScenarioResult {
         let Row(_, before, _, after, later) = row;
         let put = |value: &str| KvCall::Put { key: key.to_owned(), value: value.to_owned() };
-        let client = self.store.new_raw_client();
         if !before.is_empty() {
             self.run(&client, put(before)).await?;
         }
@@ -190,6 +270,15 @@ impl<'a, S: Store> Repeats<'a, S> {
             self.run(&case.client, KvCall::Get { key: key.to_owned() }).await?;
         }
         self.cases.push(case);
+        Ok(())
+    }
+
+    /// Reads every key, without writing anything. `when` continues with the request: "After a
+    /// restart that followed".
+    pub(crate) async fn check_values(&self, when: &str) -> ScenarioResult {
+        for case in &self.cases {
+            self.check_value(case, case.row.4, when).await?;
+        }
         Ok(())
     }
 
@@ -241,7 +330,10 @@ impl<'a, S: Store> Repeats<'a, S> {
         let failure = unmet(
             "§8",
             format!("{context} {op} (`{call}`), a get of its key returned {actual}."),
-            format!("It should have returned {expected:?}: each write takes effect exactly once."),
+            format!(
+                "It should have returned {}: each write takes effect exactly once.",
+                Quoted(expected)
+            ),
             [case.first_response.clone(), self.other.witness("the result of the get")].concat(),
         );
         Err(failure.losing_data())
@@ -297,9 +389,10 @@ impl Case {
             "§8",
             format!("{context} {op} (`{call}`) returned {actual}."),
             format!(
-                "It should have returned {}, because the key held {:?} when the request first \
+                "It should have returned {}, because the key held {} when the request first \
                  arrived.",
-                self.outcome, self.row.1
+                self.outcome,
+                Quoted(self.row.1)
             ),
             witnesses,
         ))

@@ -3,7 +3,7 @@
 use kvserver::Limits;
 use labrpc::schema::{Header, RunId, SCHEMA};
 use labrpc_sim::{Link, Options};
-use raft::core::{Config, Durability, Server};
+use raft::core::{Config, Durability, Index, Server, Term};
 use scenario::Setting;
 
 /// The initial configuration of a scenario.
@@ -23,6 +23,10 @@ pub struct Setup {
     pub max_chunk: usize,
     /// A non-voting server that the test simulates.
     pub scripted_server: Option<Server>,
+    /// The term on the servers' disks; 0 if they are empty.
+    pub first_term: Term,
+    /// The index of the snapshot on those disks; 0 if there is none.
+    pub first_index: Index,
 }
 
 impl Setup {
@@ -36,12 +40,19 @@ impl Setup {
             limits: Limits::default(),
             max_chunk: 64 * 1024,
             scripted_server: None,
+            first_term: 0,
+            first_index: 0,
         }
     }
 
     /// Enables snapshots, which are taken when the log exceeds `log_bytes` bytes.
     pub(crate) fn with_snapshots(self, log_bytes: u64) -> Self {
         Setup { limits: Limits { log_bytes: Some(log_bytes), ..self.limits }, ..self }
+    }
+
+    /// Turns recording off, so that the trace takes no memory.
+    pub(crate) fn without_trace(self) -> Self {
+        Setup { options: Options { record: false, ..self.options }, ..self }
     }
 
     pub(crate) fn all(&self) -> Vec<Server> {

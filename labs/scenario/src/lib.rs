@@ -66,7 +66,7 @@ use no_match::NoMatch;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-pub use labrpc_interpose::{Stuck, total_allocated};
+pub use labrpc_interpose::{Stuck, allocated, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;

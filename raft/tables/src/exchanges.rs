@@ -248,10 +248,7 @@ impl Held {
 }
 
 /// Delivers a request, and takes what its receiver sends off the network.
-fn intercept_reply(
-    cluster: &mut Cluster,
-    request: Packet,
-) -> Result<Vec<Packet>, Expectation> {
+fn intercept_reply(cluster: &mut Cluster, request: Packet) -> Result<Vec<Packet>, Expectation> {
     let in_flight = cluster.world.packets.len();
     cluster.deliver(request)?;
     Ok(cluster.world.packets.drain(in_flight..).collect())

@@ -229,9 +229,12 @@ impl Case {
 
         for _ in 0..3 {
             if let Some(leader) = cluster.leader().filter(|leader| *leader != S1) {
-                cluster.lead_until(leader, Set::of([S1, S2]), "bring s1 up to date", &|cluster| {
-                    cluster.log_end(S1) == cluster.log_end(leader)
-                })?;
+                cluster.lead_until(
+                    leader,
+                    Set::of([S1, S2]),
+                    "bring s1 up to date",
+                    &|cluster| cluster.log_end(S1) == cluster.log_end(leader),
+                )?;
             }
             if elect(cluster, S1, cluster.world.servers)? {
                 return Ok(());

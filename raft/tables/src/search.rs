@@ -57,7 +57,9 @@ impl Search {
         };
         match finding {
             None => sample_run,
-            Some(finding) => self.confirm(name, finding).unwrap_or_else(|| unrepeatable(sample_run)),
+            Some(finding) => {
+                self.confirm(name, finding).unwrap_or_else(|| unrepeatable(sample_run))
+            }
         }
     }
 

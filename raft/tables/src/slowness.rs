@@ -87,7 +87,10 @@ fn add_slow_server(cluster: &mut Cluster) -> ScenarioResult {
     }
     Err(unmet(
         "thesis §4.2.1",
-        format!("After {} s, s1 had neither made s2 a voter nor given up.", MAX_CATCH_UP_MS / 1_000),
+        format!(
+            "After {} s, s1 had neither made s2 a voter nor given up.",
+            MAX_CATCH_UP_MS / 1_000
+        ),
         "It should give up after a fixed number of slow rounds, even if the new server makes \
          progress. Otherwise that server blocks all later changes.",
         cluster.witnesses(Set::first(2)),

@@ -10,9 +10,9 @@ use crate::files::Folder;
 use crate::memory::{Change, Journal, MemoryDisk};
 use crate::metadata::Summary;
 use crate::pool::{self, MIN_SEGMENT_BYTES, OpenSegment, Pool};
-use crate::record::Record;
+use crate::record::{CONTINUES, Record};
 use crate::recovery::Tail;
-use crate::segment::{BATCH_HEADER_BYTES, Segment, SegmentHeader};
+use crate::segment::{BATCH_HEADER_BYTES, Segment, SegmentHeader, seal};
 use crate::writer::Writer;
 use raft::core::{Index, Term};
 use std::collections::VecDeque;
@@ -56,24 +56,50 @@ pub struct WrittenBatch {
 /// Returns the segments of an intact log whose batches are empty. Unlike a [`SimulatedLog`], it is
 /// cheap to make long.
 pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
-    let build_segment = |number: u64| {
-        let salt = 0x5a17_0000_0000_0000 + number;
-        let mut bytes = crate::segment::SegmentHeader { disk: 1, number, salt }.encode();
+    let mut sizes = vec![vec![0; batches_per_segment as usize - 1]; segments as usize];
+    // The other segments end with the batch that says that the log continues.
+    if let Some(last) = sizes.last_mut() {
+        last.push(0);
+    }
+    CrashImage::intact(1, 1, &sizes).segments
+}
 
-        for index in 1..=batches_per_segment {
-            let mut batch = vec![0; crate::segment::BATCH_HEADER_BYTES];
-            batch.extend(
-                (index == batches_per_segment && number < segments)
-                    .then_some(crate::record::CONTINUES),
-            );
-            let batch_number = (number - 1) * batches_per_segment + index;
-            crate::segment::seal(&mut batch, salt, batch_number, batch_number - 1, 0);
-            bytes.extend(batch);
+impl CrashImage {
+    /// Returns a log with exactly this layout. `sizes` has the sizes of the records in each
+    /// segment's batches; all segments but the last get one more batch, which continues the log.
+    /// Batches and segments are numbered from `first` on. Each batch was written when the one `lag`
+    /// before it was durable, or else the first one.
+    pub fn intact(first: u64, lag: u64, sizes: &[Vec<usize>]) -> CrashImage {
+        let mut image = CrashImage { segments: Vec::new(), written: Vec::new(), last_random: 0 };
+        for (position, batch_sizes) in sizes.iter().enumerate() {
+            let number = first + position as u64;
+            let salt = 0x5a17_0000_0000_0000 + number;
+            let bytes = SegmentHeader { disk: 1, number, salt }.encode();
+            let mut segment = Segment { number, salt, bytes };
+
+            for size in batch_sizes {
+                image.append(&mut segment, &vec![b'r'; *size], first, lag);
+            }
+            if position + 1 < sizes.len() {
+                image.append(&mut segment, &[CONTINUES], first, lag);
+            }
+            image.segments.push(segment);
         }
-        Segment { number, salt, bytes }
-    };
+        image
+    }
 
-    (1..=segments).map(build_segment).collect()
+    fn append(&mut self, segment: &mut Segment, records: &[u8], first: u64, lag: u64) {
+        let number = first + self.written.len() as u64;
+        let durable = number.saturating_sub(lag).max(first).min(number - 1);
+        let mut bytes = [&[0; BATCH_HEADER_BYTES], records].concat();
+        seal(&mut bytes, segment.salt, number, durable, 0);
+
+        let begin = segment.bytes.len();
+        segment.bytes.extend(&bytes);
+        bytes.truncate(BATCH_HEADER_BYTES + records.len());
+        let batch = WrittenBatch { number, segment: segment.number, begin, bytes, synced: true };
+        self.written.push(batch);
+    }
 }
 
 impl SimulatedLog {

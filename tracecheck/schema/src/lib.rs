@@ -33,7 +33,7 @@ pub use line::{Line, LineError, read_declared_events, read_line, write_header, w
 pub use message::{Kind, KvKind, RejectReason, Says};
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
 pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};
-pub use raftlab_types::{KvCall, KvOutcome, Op, client_ids};
+pub use raftlab_types::{KvCall, KvOutcome, Op, Quoted, client_ids};
 pub use record::{Header, Record, RunId, State};
 
 /// The schema version that this crate reads and writes. Files with any other version are rejected.

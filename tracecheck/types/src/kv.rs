@@ -117,13 +117,34 @@ impl KvOutcome {
     }
 }
 
+/// A value in quotes. If it would fill more than a screen, only its ends and its size are shown.
+#[derive(Clone, Copy, Debug)]
+pub struct Quoted<'a>(pub &'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const MAX_BYTES: usize = 4_096;
+        const END_CHARS: usize = 12;
+        let Quoted(value) = *self;
+        if value.len() <= MAX_BYTES {
+            return write!(f, "{value:?}");
+        }
+
+        let start: String = value.chars().take(END_CHARS).collect();
+        let end: String = value.chars().skip(value.chars().count() - END_CHARS).collect();
+        write!(f, "{start:?}…{end:?} ({} bytes)", value.len())
+    }
+}
+
 impl fmt::Display for KvCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             KvCall::Get { key } => write!(f, "get {key}"),
-            KvCall::Put { key, value } => write!(f, "put {key} = {value:?}"),
-            KvCall::Append { key, value } => write!(f, "append {key} += {value:?}"),
-            KvCall::Cas { key, from, to } => write!(f, "cas {key} {from:?} -> {to:?}"),
+            KvCall::Put { key, value } => write!(f, "put {key} = {}", Quoted(value)),
+            KvCall::Append { key, value } => write!(f, "append {key} += {}", Quoted(value)),
+            KvCall::Cas { key, from, to } => {
+                write!(f, "cas {key} {} -> {}", Quoted(from), Quoted(to))
+            }
             KvCall::Delete { key } => write!(f, "delete {key}"),
         }
     }
@@ -133,7 +154,7 @@ impl fmt::Display for KvOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             KvOutcome::Done {} => f.write_str("ok"),
-            KvOutcome::Value { value } => write!(f, "{value:?}"),
+            KvOutcome::Value { value } => write!(f, "{}", Quoted(value)),
             KvOutcome::Swapped { swapped: true } => f.write_str("swapped"),
             KvOutcome::Swapped { swapped: false } => f.write_str("not swapped"),
             KvOutcome::Failed {} => f.write_str("failed, without effect"),

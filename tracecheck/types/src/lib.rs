@@ -9,6 +9,6 @@ mod raft;
 mod shards;
 pub mod sorted;
 
-pub use kv::{KvCall, KvOutcome, Op, client_ids};
+pub use kv::{KvCall, KvOutcome, Op, Quoted, client_ids};
 pub use raft::{Durability, Index, ParseServerError, Role, Server, Term, Timer};
 pub use shards::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};

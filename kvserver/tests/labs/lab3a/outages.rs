@@ -7,9 +7,11 @@ use crate::setup::Setup;
 use futures::future::join;
 use kvclient::protocol::{KvCall, Response, SERVICE};
 use kvserver::Limits;
-use labrpc_sim::Link;
+use labrpc_sim::{Link, Message};
 use raft::core::Server;
 use scenario::{Run, Scenario, ScenarioResult, unmet};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 pub(super) const LONG_OUTAGES: Scenario = Scenario {
@@ -147,4 +149,51 @@ async fn lose_forwards(cluster: &Cluster) -> ScenarioResult {
         Ok(())
     };
     put_during(cluster, follower, "Forwarded requests were lost", outage).await
+}
+
+pub(super) const ANNOUNCEMENTS: Scenario = Scenario {
+    name: "lab3a_45_announcements",
+    part: "lab3a",
+    points: 0,
+    sentence: "Two of five servers run. Once they have responded to each other's announcements, \
+               they call each other at most once per second.",
+    source: "the course's design",
+    rules: &[],
+    seeded: false,
+    run: announcements,
+};
+
+fn announcements(seed: u64) -> Run {
+    simulate(seed, Setup::new(ANNOUNCEMENTS.name, 5), async |cluster| {
+        let pair = [Server(1), Server(2)];
+        for server in cluster.others(&pair) {
+            cluster.crash(server);
+        }
+        cluster.sleep_ms(2_000).await;
+
+        let calls = Rc::new(Cell::new(0));
+        let counter = calls.clone();
+        cluster.sim.intercept(move |Message { from, to, kind, .. }| {
+            let is_counted = (*from, *to) == (pair[0].into(), pair[1].into());
+            if is_counted && kind.service == SERVICE && !kind.is_reply {
+                counter.set(counter.get() + 1);
+            }
+            None
+        });
+        cluster.sleep_ms(5_000).await;
+        if calls.get() <= 5 {
+            return Ok(());
+        }
+        Err(unmet(
+            "the course's design, server_join",
+            format!(
+                "s1 and s2 had been running for 2 s without a quorum or clients. In the next 5 s, \
+                 s1 made {} key/value calls to s2.",
+                calls.get()
+            ),
+            "It should wait for the response to its announcement, and then stop announcing itself \
+             to that server.",
+            cluster.witnesses(&pair),
+        ))
+    })
 }

@@ -24,7 +24,7 @@ pub(super) const EVERY_OPERATION: Scenario = Scenario {
 };
 
 /// The retries fit into the log, so a get reveals a second execution before a snapshot does.
-const LOG_BYTES: usize = 20_000;
+pub(super) const LOG_BYTES: usize = 20_000;
 
 fn every_operation(seed: u64) -> Run {
     let setup = Setup::new(EVERY_OPERATION.name, 3).with_snapshots(LOG_BYTES as u64);
@@ -70,14 +70,23 @@ async fn commit_together(cluster: &Cluster) -> ScenarioResult {
 }
 
 /// Makes the log grow, but not the data, by deleting a long key that does not exist.
-async fn grow_log(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
+async fn grow_log(cluster: &Cluster, servers: &[Server], bytes: usize) -> ScenarioResult {
     let coordinator = cluster.await_coordinator(servers).await?;
-    cluster.send_once(coordinator, KvCall::Delete { key: "0".repeat(LOG_BYTES) }, 4_000).await;
+    cluster.send_once(coordinator, KvCall::Delete { key: "0".repeat(bytes) }, 4_000).await;
     Ok(())
 }
 
 /// Makes these servers take a snapshot of all that has been committed.
 async fn await_snapshots(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
+    await_snapshots_with(cluster, servers, LOG_BYTES).await
+}
+
+/// Like [`await_snapshots`], with entries of this size.
+pub(super) async fn await_snapshots_with(
+    cluster: &Cluster,
+    servers: &[Server],
+    filler_bytes: usize,
+) -> ScenarioResult {
     let committed = servers.iter().map(|server| cluster.commit_index(*server)).max().unwrap_or(0);
     let is_behind = |server: &&Server| {
         cluster.server(**server).is_some_and(|server| server.raft().snapshot_index < committed)
@@ -86,7 +95,7 @@ async fn await_snapshots(cluster: &Cluster, servers: &[Server]) -> ScenarioResul
         if !servers.iter().any(|server| is_behind(&server)) {
             break;
         }
-        grow_log(cluster, servers).await?;
+        grow_log(cluster, servers, filler_bytes).await?;
         // The followers learn of the commit with the next heartbeat.
         cluster.sleep_ms(300).await;
     }
@@ -100,12 +109,12 @@ async fn await_snapshots(cluster: &Cluster, servers: &[Server]) -> ScenarioResul
 }
 
 /// Restarts one of three servers, and makes it the only one that can win the next election.
-async fn elect(cluster: &Cluster, server: Server) -> ScenarioResult {
+pub(super) async fn elect(cluster: &Cluster, server: Server) -> ScenarioResult {
     cluster.start_server(server);
     let coordinator = cluster.await_coordinator(&cluster.all()).await?;
     let third = cluster.others(&[server, coordinator])[0];
     cluster.crash(third);
-    grow_log(cluster, &[server, coordinator]).await?;
+    grow_log(cluster, &[server, coordinator], LOG_BYTES).await?;
     cluster.crash(coordinator);
     cluster.start_server(third);
     cluster.await_coordinator(&[server, third]).await.map(drop)

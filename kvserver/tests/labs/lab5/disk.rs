@@ -262,6 +262,31 @@ impl RecoveryResult {
         }
     }
 
+    /// Checks that a recovery without damage lists every batch after the end of the log, in the
+    /// segment of that end.
+    pub(super) fn check_leftovers(&self, image: &CrashImage, event: &str) -> ScenarioResult {
+        if self.result.is_err() {
+            return Ok(());
+        }
+        for batch in &image.written {
+            let is_behind = batch.segment == self.tail.segment && batch.begin >= self.tail.at;
+            let is_leftover = is_behind && intact_batch(image, batch).is_some();
+            if is_leftover && !self.tail.leftovers.contains(&batch.begin) {
+                return Err(wrong_data_failure(
+                    image,
+                    format!(
+                        "{event}. Recovery ends the log {}. {} is intact, but not listed as a \
+                         leftover.",
+                        self.describe_end(),
+                        describe_batch(batch)
+                    ),
+                    "It should be, or it could be mistaken for the successor of a new batch.",
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the recovery of a log in which this segment and all later ones are missing.
     pub(super) fn check_missing_segment(
         &self,
@@ -442,7 +467,7 @@ fn describe_disk(image: &CrashImage) -> String {
 }
 
 /// Formats ascending numbers as ranges: "2, 5 to 10".
-fn format_ranges(numbers: &[u64]) -> String {
+pub(super) fn format_ranges(numbers: &[u64]) -> String {
     let spans = numbers.chunk_by(|previous, next| previous + 1 == *next).map(|span| match span {
         [first, .., last] => format!("{first} to {last}"),
         span => span.iter().map(u64::to_string).collect(),

@@ -11,6 +11,7 @@ use kvclient::shards::{GroupId, Layout, SHARDS, Shard, shard_of};
 use kvclient::{KvError, Patience};
 use labrpc::Host;
 use labrpc::schema::Node;
+use labrpc_sim::Sim;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -32,7 +33,7 @@ pub(super) struct Client {
     world: World,
     pub(super) host: Rc<dyn Host>,
     timeout: Duration,
-    client: crate::client::Client,
+    pub(super) client: crate::client::Client,
 }
 
 impl World {
@@ -75,6 +76,10 @@ impl World {
 }
 
 impl Store for World {
+    fn sim(&self) -> &Sim {
+        &self.sim
+    }
+
     fn new_raw_client(&self) -> RawClient {
         RawClient::start(&self.sim, self.new_client())
     }

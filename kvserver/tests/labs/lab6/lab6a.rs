@@ -27,6 +27,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         LOSSY,
         ADVERSARY,
         super::outages::LONG_OUTAGES,
+        LAYOUT_IS_KEPT,
+        super::extremes::LAB6A,
+        super::level::LAB6A,
     ]
 }
 
@@ -329,6 +332,47 @@ fn group_is_gone(seed: u64) -> Run {
         let mut client = world.client_with(old, Duration::from_secs(10));
         client.write_all("a ").await?;
         client.finish().await
+    })
+}
+
+const LAYOUT_IS_KEPT: Scenario = Scenario {
+    name: "lab6a_13_layout_is_kept",
+    part: "lab6a",
+    points: 0,
+    sentence: "A client has found that a group is gone. Its later operations go straight to the \
+               new owner, and take at most 500 ms each.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: false,
+    run: layout_is_kept,
+};
+
+fn layout_is_kept(seed: u64) -> Run {
+    let (setup, old) = setup_after_change(LAYOUT_IS_KEPT.name, &[G3]);
+    simulate(seed, setup.for_long_outages(), async move |world| {
+        world.crash_group(G3);
+        let mut client = world.client_with(old, Duration::from_secs(10));
+        client.run(append(0, "a ")).await?;
+
+        let start = world.sim.now();
+        client.run(append(0, "b ")).await?;
+        let elapsed = world.sim.now() - start;
+        if elapsed <= Duration::from_millis(500) {
+            client.stop();
+            return Ok(());
+        }
+        let (operation, witnesses) = world.observer.borrow().operation(client.node());
+        Err(unmet(
+            DESIGN,
+            format!(
+                "{operation} took {} ms, although the client's previous operation had found the \
+                 shard's new owner.",
+                elapsed.as_millis()
+            ),
+            "The client should keep the layout that it has read, so that it does not wait for a \
+             group that is gone in every operation.",
+            witnesses,
+        ))
     })
 }
 

@@ -33,6 +33,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         super::every_operation::EVERY_OPERATION,
         super::steps::LONG_OUTAGES,
         super::changes::NOTHING_TO_MOVE,
+        super::extremes::LAB6B,
+        super::level::LAB6B,
     ]
 }
 

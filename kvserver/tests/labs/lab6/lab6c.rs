@@ -25,6 +25,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ADVERSARY,
         super::steps::EVERY_COMMAND,
         super::changes::LOST_RACES,
+        super::extremes::LAB6C,
     ]
 }
 
