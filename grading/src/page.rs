@@ -6,11 +6,11 @@
 
 use crate::bench::Course;
 use crate::cli::PageArguments;
-use crate::corpus::{MUTANTS_DIR, VARIANTS_DIR};
+use crate::corpus::{self, MUTANTS_DIR, VARIANTS_DIR};
 use crate::costs;
 use crate::generated::summary::Summary;
 use crate::json_lines::{MutantVerdict, VariantVerdict};
-use crate::results::{self, Batch, MutantResult, Results, ResultsByPackage, VariantResult};
+use crate::results::{self, Batch, MutantResult, Origin, Results, ResultsByPackage, VariantResult};
 use indicatif::HumanCount;
 use labs::error::CliError;
 use labs::files::Files;
@@ -30,7 +30,7 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let root = &course.workspace.root;
     let mut all_results = results::load(&course.files)?;
     let generated = match &arguments.generated {
-        Some(file) => Summary::import(root, file)?,
+        Some(file) => Summary::import(root, file, total_test_count(&course.files))?,
         None => Summary::load(&course.files)?,
     };
     let default_path = root.join(PAGE_PATH);
@@ -142,9 +142,10 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
     let mutants = flatten_batches(&results.mutants);
 
     let mut page = INTRODUCTION.to_owned();
-    for Figure { check, count, total, command } in figures(&results, generated) {
+    for Figure { check, count, total, command, source } in figures(&results, generated) {
         let [count, total] = [count, total].map(|number| HumanCount(number as u64));
-        let _ = writeln!(page, "| {check} | {count} of {total} | `{command}` |");
+        let age = age(source, all_results, generated, files);
+        let _ = writeln!(page, "| {check} | {count} of {total} | `{command}` | {age} |");
     }
     page += &unmeasured_note(&results, files);
     page += &exceptions(&results);
@@ -157,10 +158,53 @@ struct Figure {
     count: usize,
     total: usize,
     command: &'static str,
+    source: Source,
+}
+
+/// The results from which a figure is computed.
+#[derive(Clone, Copy)]
+enum Source {
+    Mutants,
+    Generated,
+    Variants,
+    Soak,
+}
+
+fn total_test_count(files: &Files) -> usize {
+    let packages = labs::fingerprint::packages(files);
+    packages.iter().map(|package| corpus::scenarios(files, package).len()).sum()
+}
+
+/// Says whether tests have been added or removed since a figure was measured.
+fn age(
+    source: Source,
+    all_results: &ResultsByPackage,
+    generated: &Summary,
+    files: &Files,
+) -> &'static str {
+    let mut is_current = Vec::new();
+    for (package, results) in all_results {
+        let origins: Vec<&Origin> = match source {
+            Source::Mutants => results.mutants.iter().map(|batch| &batch.origin).collect(),
+            Source::Variants => results.variants.iter().map(|batch| &batch.origin).collect(),
+            Source::Soak => results.soak.iter().map(|batch| &batch.origin).collect(),
+            Source::Generated => continue,
+        };
+        let tests = corpus::scenarios(files, package).len();
+        is_current.extend(origins.iter().map(|origin| origin.tests == tests));
+    }
+    if let Source::Generated = source {
+        is_current.push(generated.tests == total_test_count(files));
+    }
+
+    match (is_current.contains(&true), is_current.contains(&false)) {
+        (_, false) => "today's",
+        (true, true) => "**partly older**",
+        (false, true) => "**older**",
+    }
 }
 
 fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
-    let figure = |check, count, total, command| Figure { check, count, total, command };
     let mut bugs = flatten_batches(&results.mutants);
     bugs.retain(|mutant| mutant.equivalent.is_none());
     let caught = bugs.iter().filter(|mutant| mutant.is_caught()).count();
@@ -180,26 +224,41 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
     let (mutations_caught, mutations) = generated.caught_and_total();
 
     let mut figures = vec![
-        figure("Planted bugs caught", caught, bugs.len(), "cargo kit mutants"),
-        figure(
-            "Caught with every set of seeds",
-            certain,
-            luck.len(),
-            "cargo kit mutants --seed-sets 10",
-        ),
-        figure(
-            "Generated bugs caught (a sample)",
-            mutations_caught,
-            mutations,
-            ".ci/nightly generated",
-        ),
-        figure(
-            "Correct alternatives accepted",
-            accepted,
-            variants.len(),
-            "cargo kit variants --seeds 10",
-        ),
-        figure("Runs of the reference that pass", runs - failed, runs, "cargo labs soak"),
+        Figure {
+            check: "Planted bugs caught",
+            count: caught,
+            total: bugs.len(),
+            command: "cargo kit mutants",
+            source: Source::Mutants,
+        },
+        Figure {
+            check: "Caught with every set of seeds",
+            count: certain,
+            total: luck.len(),
+            command: "cargo kit mutants --seed-sets 10",
+            source: Source::Mutants,
+        },
+        Figure {
+            check: "Generated bugs caught in any part (a sample)",
+            count: mutations_caught,
+            total: mutations,
+            command: ".ci/nightly generated",
+            source: Source::Generated,
+        },
+        Figure {
+            check: "Correct alternatives accepted",
+            count: accepted,
+            total: variants.len(),
+            command: "cargo kit variants --seeds 10",
+            source: Source::Variants,
+        },
+        Figure {
+            check: "Runs of the reference that pass",
+            count: runs - failed,
+            total: runs,
+            command: "cargo labs soak",
+            source: Source::Soak,
+        },
     ];
     figures.retain(|figure| figure.total > 0);
     figures
@@ -247,8 +306,11 @@ fn problem(mutant: &MutantResult) -> Option<String> {
         (MutantVerdict::Survived, Some(_)) => return None,
         (MutantVerdict::Survived, None) => "No scenario catches it.",
         (MutantVerdict::Killed, Some(_)) => "It is declared equivalent, but it is not.",
-        (MutantVerdict::Killed, None) if !mutant.is_caught() => {
+        (MutantVerdict::Killed, None) if mutant.costs.is_empty() => {
             "A test fails, but it costs no points."
+        }
+        (MutantVerdict::Killed, None) if !mutant.is_caught() => {
+            "It costs points, but not in its own part."
         }
         (MutantVerdict::Killed, None) if mutant.unexpected => {
             "It is caught, but not by the expected rule or scenario."

@@ -19,6 +19,9 @@ const PATH: &str = "grading/generated.json";
 pub struct Summary {
     /// The commit that was tested.
     commit: String,
+    /// The number of scenarios at that commit; 0 if it was not recorded.
+    #[serde(default)]
+    pub(crate) tests: usize,
     caught: usize,
     harmless: usize,
     missed: usize,
@@ -34,12 +37,13 @@ impl Summary {
         serde_json::from_slice(bytes).map_err(|error| CliError::usage(format!("{PATH}: {error}")))
     }
 
-    /// Summarizes the command's output, and replaces the stored summary.
+    /// Summarizes the command's output, and replaces the stored summary. `tests` is the number of
+    /// scenarios.
     ///
     /// # Errors
     /// Returns an error if the file is not the command's output, or if the summary cannot be
     /// written.
-    pub fn import(root: &Path, file: &Path) -> Result<Summary, CliError> {
+    pub fn import(root: &Path, file: &Path, tests: usize) -> Result<Summary, CliError> {
         let format_error = |problem: String| {
             CliError::usage(format!(
                 "{} is not the output of `cargo kit generated --format json`: {problem}",
@@ -49,7 +53,7 @@ impl Summary {
         let text =
             std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
-        let mut summary = Summary { commit, ..Summary::default() };
+        let mut summary = Summary { commit, tests, ..Summary::default() };
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let record: Value =
                 serde_json::from_str(line).map_err(|error| format_error(error.to_string()))?;

@@ -182,3 +182,29 @@ fn the_corpus_applies_to_the_reference() {
     }
     assert!(grading::store::read(&files).unwrap_or_else(|error| panic!("{error}")).len() >= 15);
 }
+
+#[test]
+fn a_mutant_belongs_to_the_last_part_that_it_edits() {
+    let source =
+        "// region lab2a: vote\nfn vote() { yes }\n// region lab2b: send\nfn send() { yes }\n";
+    let read = |header: &str, functions: &[&str]| {
+        let edits: String = functions.iter().map(|name| edit_toml(name, "yes", "no")).collect();
+        let files = workspace(&[
+            ("raft/src/core/election.rs", source.to_owned()),
+            ("raft/tests/labs/lab2a.rs", "\"lab2a_01_first_leader\"".to_owned()),
+            ("grading/mutants/01-bug.toml", format!("{VALID_HEADER}{header}{edits}")),
+        ]);
+        corpus::mutants(&files).map(|mutants| mutants[0].part.clone())
+    };
+
+    for (header, functions, part) in [
+        ("", &["vote"][..], Some("lab2a")),
+        ("", &["send", "vote", "drive"], Some("lab2b")),
+        ("", &["drive"], None),
+        ("part = \"lab2b\"\n", &["vote"], Some("lab2b")),
+    ] {
+        assert_eq!(read(header, functions).expect("it is valid").as_deref(), part, "{functions:?}");
+    }
+    let error = read("part = \"lab3a\"\n", &["vote"]).expect_err("lab 3A is in another package");
+    assert!(error.message.contains("the package raft has no tests of that part"), "{error}");
+}

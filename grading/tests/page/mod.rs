@@ -91,7 +91,8 @@ fn harmless_mutations_do_not_count() {
     ];
     let (folder, file) = temp_file(&text.concat());
     std::fs::create_dir(folder.path().join("grading")).expect("the folder is writable");
-    let summary = Summary::import(folder.path(), &file).expect("the file is the command's output");
+    let summary =
+        Summary::import(folder.path(), &file, 1).expect("the file is the command's output");
     assert_eq!(summary.caught_and_total(), (1, 2));
 }
 
@@ -268,5 +269,39 @@ fn bugs_that_are_free_or_depend_on_luck_are_listed() {
         "**It costs no points with seeds 30 to 39, although it can lose acknowledged data.**",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
+    }
+}
+
+#[test]
+fn a_bug_must_cost_points_in_its_own_part() {
+    let [killed, _] = mutants();
+    for (part, is_caught) in [("lab2a", true), ("lab2b", true), ("lab2c", false)] {
+        let mutant = MutantLine { part: Some(part.to_owned()), ..killed.clone() };
+        assert_eq!(mutant.is_ok(), is_caught, "{part}");
+
+        let lines = [Line::Matrix(header()), Line::Mutant(mutant)];
+        let results = with_lines(ResultsByPackage::new(), lines);
+        let text = page::render(&results, &Summary::default(), &files());
+        assert_eq!(text.contains("| Planted bugs caught | 1 of 1 |"), is_caught, "{text}");
+        assert_eq!(text.contains("but not in its own part.**"), !is_caught, "{text}");
+    }
+}
+
+#[test]
+fn figures_from_other_tests_are_marked() {
+    let scenarios = grading::corpus::scenarios(&files(), "raft").into_iter().collect();
+    let current = Header { scenarios, ..header() };
+    let [killed, survived] = mutants().map(Line::Mutant);
+    let steps = [
+        (vec![Line::Matrix(header()), killed.clone(), survived.clone()], "**older**"),
+        (vec![Line::Matrix(current.clone()), killed], "**partly older**"),
+        (vec![Line::Matrix(current), survived], "today's"),
+    ];
+
+    let mut results = ResultsByPackage::new();
+    for (lines, age) in steps {
+        results = with_lines(results, lines);
+        let text = page::render(&results, &Summary::default(), &files());
+        assert!(text.contains(&format!("| `cargo kit mutants` | {age} |")), "{age}\n{text}");
     }
 }

@@ -1,6 +1,6 @@
 //! The servers of a row: cores that are stepped directly, their timers, and their messages.
 //!
-//! Messages and syncs take no time, and nothing is random. A cluster without a trace can be forked,
+//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster without a trace can be forked,
 //! so rows share the steps that they have in common.
 
 use crate::service::Service;
@@ -8,8 +8,8 @@ use crate::set::{Members, Set, position};
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
-    ChangeError, Config, Core, Durability, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
-    Saved, Server, State, Term, Timer,
+    ChangeError, Config, Core, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Rep, Req,
+    Role, Saved, Server, State, Term, Timer,
 };
 use raft::isolated_core::AnyCore;
 use raft::observe::{sent, synced};
@@ -76,7 +76,17 @@ struct Node {
     /// When each of the [`TIMERS`] fires, if it is running.
     timers: [Option<Ms>; TIMERS.len()],
     disk: Rc<Saved>,
+    /// The syncs that have not completed yet, if the disk is slow.
+    syncs: Option<VecDeque<PendingSync>>,
     answers: Answers,
+}
+
+/// The sync of one step's writes, and the messages that wait for it.
+#[derive(Clone)]
+struct PendingSync {
+    durable: Durable,
+    messages: Vec<Effect>,
+    request: Option<(Server, Req)>,
 }
 
 /// What has happened before a row starts.
@@ -163,7 +173,9 @@ impl Cluster {
                 effects
             }
         };
-        self.perform(me, &mut effects, None);
+        if let Some(sync) = self.perform(me, &mut effects, None) {
+            self.release(me, sync);
+        }
     }
 
     /// Crashes a server and starts it again. Its messages in flight are lost.
@@ -378,24 +390,65 @@ impl Cluster {
             }
         }
 
-        let has_written = self.perform(me, &mut effects, request);
+        let sync = self.perform(me, &mut effects, request);
         self.effects = effects;
-        self.check_step(me, before)?;
-        if !has_written {
-            return Ok(());
+        let Some(sync) = sync else { return self.check_step(me, before) };
+        if let Some(syncs) = &mut self.world.nodes[position(me)].syncs {
+            syncs.push_back(sync);
+            return self.check_step(me, before);
         }
-        let durable = storage::durable(&self.world.nodes[position(me)].disk);
+
+        let durable = self.release(me, sync);
+        self.check_step(me, before)?;
         self.step(me, Input::Written(durable), None)
     }
 
-    /// Performs the effects of a step, which may answer `request`. Returns whether it has synced.
+    /// Makes a server's syncs wait for [`Cluster::complete_sync`].
+    pub(crate) fn slow_down_disk(&mut self, me: Server) {
+        self.world.nodes[position(me)].syncs = Some(VecDeque::new());
+    }
+
+    /// Completes a slow disk's oldest sync. If there is none, returns `false` and makes the disk
+    /// fast again.
+    pub(crate) fn complete_sync(&mut self, me: Server) -> Result<bool, scenario::Expectation> {
+        let syncs = &mut self.world.nodes[position(me)].syncs;
+        let Some(sync) = syncs.as_mut().and_then(VecDeque::pop_front) else {
+            *syncs = None;
+            return Ok(false);
+        };
+        let durable = self.release(me, sync);
+        self.step(me, Input::Written(durable), None)?;
+        Ok(true)
+    }
+
+    /// Records a sync, and sends the messages that have waited for it.
+    fn release(
+        &mut self,
+        me: Server,
+        PendingSync { durable, messages, mut request }: PendingSync,
+    ) -> Durable {
+        if let Some(trace) = &self.trace {
+            trace.record(me, synced(&durable));
+        }
+        for message in messages {
+            self.send(me, message, &mut request);
+        }
+        durable
+    }
+
+    /// Performs the effects of a step, which may answer `request`. Returns the sync that it needs.
     fn perform(
         &mut self,
         me: Server,
         effects: &mut Vec<Effect>,
         mut request: Option<(Server, Req)>,
-    ) -> bool {
+    ) -> Option<PendingSync> {
         let mut release = Release::default();
+        // Messages also wait for the writes of earlier steps.
+        if self.world.nodes[position(me)].syncs.as_ref().is_some_and(|syncs| !syncs.is_empty()) {
+            release.wrote();
+        }
+        let inherited = release.last_write();
         let has_disks = self.has_disks();
         for effect in effects.drain(..) {
             let node = &mut self.world.nodes[position(me)];
@@ -433,18 +486,14 @@ impl Cluster {
                 Effect::Write(_) | Effect::Changed(_) => {}
             }
         }
-        if !release.needs_sync() {
-            return false;
-        }
 
+        let has_written = release.last_write() != inherited;
         release.synced(release.last_write());
-        if let Some(trace) = &self.trace {
-            trace.record(me, synced(&storage::durable(&self.world.nodes[position(me)].disk)));
+        let messages = Vec::from_iter(std::iter::from_fn(|| release.pop()));
+        if !has_written && messages.is_empty() {
+            return None;
         }
-        while let Some(effect) = release.pop() {
-            self.send(me, effect, &mut request);
-        }
-        true
+        Some(PendingSync { durable: storage::durable(self.disk(me)), messages, request })
     }
 
     fn send(&mut self, from: Server, effect: Effect, request: &mut Option<(Server, Req)>) {

@@ -11,6 +11,8 @@ use scenario::{Expectation, ScenarioResult, unmet};
 
 /// The sizes at which other implementations split messages, writes and deliveries.
 const THRESHOLDS: [usize; 4] = [32 << 10, 64 << 10, 128 << 10, 1 << 20];
+/// Long enough for three election timeouts on every server.
+const OUTAGE_MS: u64 = 2_000;
 const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
 
 #[derive(Clone, Copy)]
@@ -134,7 +136,7 @@ impl Story {
             for _ in 0..3 {
                 self.replace_leader(cluster)?;
             }
-            return Ok(());
+            return self.lose_quorum(cluster);
         }
 
         self.await_delivery(cluster, self.last_id)?;
@@ -149,6 +151,7 @@ impl Story {
                 self.restart(cluster)
             }
             Part::Persistence => {
+                self.sync_slowly(cluster)?;
                 self.replace_leader(cluster)?;
                 self.restart(cluster)
             }
@@ -230,6 +233,8 @@ impl Story {
             let new = cluster.await_leader(others)?;
             last = self.propose_burst(cluster, new)?;
             cluster.settle()?;
+        } else {
+            self.lose_quorum(cluster)?;
         }
 
         // The judge checks how the others answer the old leader's heartbeats and its candidacy.
@@ -241,6 +246,30 @@ impl Story {
         if self.part == Part::Elections {
             return cluster.await_leader(self.voters).map(drop);
         }
+        self.await_delivery(cluster, last)
+    }
+
+    /// Connects only half of the servers for a while. The judge checks that none of them is elected.
+    fn lose_quorum(self, cluster: &mut Cluster) -> ScenarioResult {
+        cluster.connect(self.group(S1, (self.voters.len() / 2).max(1)));
+        cluster.run_until(OUTAGE_MS, &|_| false)?;
+        cluster.connect(self.voters);
+        cluster.await_leader(self.voters).map(drop)
+    }
+
+    /// Commands arrive while the leader is still syncing earlier ones, and every commit needs its
+    /// copy. The judge checks that it counts only what is durable.
+    fn sync_slowly(self, cluster: &mut Cluster) -> ScenarioResult {
+        let leader = cluster.await_leader(self.voters)?;
+        cluster.connect(self.group(leader, self.voters.len() / 2 + 1));
+        cluster.slow_down_disk(leader);
+        let last = self.propose_burst(cluster, leader)?;
+        cluster.settle()?;
+        while cluster.complete_sync(leader)? {
+            cluster.settle()?;
+        }
+
+        cluster.connect(self.voters);
         self.await_delivery(cluster, last)
     }
 

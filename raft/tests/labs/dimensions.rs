@@ -101,8 +101,8 @@ const LAB2C_EXTREMES: Scenario = Scenario {
     name: "lab2c_15_extremes",
     part: "lab2c",
     points: 0,
-    sentence: "Servers restart in clusters of one to six servers, with commands of up to 1 MiB, \
-               and while terms and IDs grow beyond 2^16 and 2^32.",
+    sentence: "Servers sync slowly and restart: in clusters of one to six servers, with commands \
+               of up to 1 MiB, and while terms and IDs grow beyond 2^16 and 2^32.",
     source: "Figure 2",
     rules: &["L9"],
     seeded: false,
