@@ -25,6 +25,7 @@ enum Fault {
     ReplyOverdue,
     Repeated,
     Restart,
+    NewSnapshot,
 }
 
 #[derive(Clone, Copy)]
@@ -74,7 +75,7 @@ fn fault_patterns(part: Part) -> Vec<[Option<(u32, Fault)>; 2]> {
     let mut kinds =
         vec![Fault::Lost, Fault::ReplyLost, Fault::Delayed, Fault::ReplyOverdue, Fault::Repeated];
     if part == Part::Snapshots {
-        kinds.push(Fault::Restart);
+        kinds.extend([Fault::Restart, Fault::NewSnapshot]);
     }
     let mut singles = Vec::new();
     for message in 1..=LAST_MESSAGE {
@@ -143,6 +144,7 @@ impl Case {
                 Fault::ReplyOverdue => format!(" The reply to {message} comes after its timeout."),
                 Fault::Repeated => format!(" The network repeats {message} later."),
                 Fault::Restart => format!(" s2 restarts instead of receiving {message}."),
+                Fault::NewSnapshot => format!(" s1 takes a new snapshot after {message}."),
             };
         }
         text
@@ -216,6 +218,11 @@ impl Case {
                 cluster.restart(S2);
                 None
             }
+            Fault::NewSnapshot => {
+                cluster.deliver(request)?;
+                replace_snapshot(cluster)?;
+                None
+            }
             Fault::Delayed => Some(request),
             Fault::Repeated => {
                 cluster.deliver(request.clone())?;
@@ -245,6 +252,15 @@ impl Held {
             _ => cluster.deliver(self.packet),
         }
     }
+}
+
+/// Lets s1 commit more commands with the help of s3, and take a snapshot of them. The messages
+/// between s1 and s2 wait meanwhile.
+fn replace_snapshot(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.connect(cluster.world.servers);
+    cluster.commit(S1, Set::of([S3]), 1)?;
+    cluster.connect(Set::of([S1, S2]));
+    cluster.snapshot(S1)
 }
 
 /// Delivers a request, and takes what its receiver sends off the network.

@@ -180,7 +180,11 @@ impl Story {
             let command = propose(cluster, S1, bytes)?;
             self.await_delivery(cluster, command)?;
         }
-        Ok(())
+        // A follower must answer too.
+        for follower in (self.voters - Set::of([S1])).iter() {
+            cluster.propose(follower)?;
+        }
+        cluster.await_answers()
     }
 
     /// Proposes commands of all sizes at once, and returns the number of the last one.

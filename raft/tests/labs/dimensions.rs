@@ -138,7 +138,7 @@ const LAB2D_FAULTY_TRANSFERS: Scenario = Scenario {
     part: "lab2d",
     points: 0,
     sentence: "A snapshot arrives intact although any two messages are lost, delayed or \
-               repeated, or the follower restarts.",
+               repeated, the follower restarts, or the snapshot is replaced.",
     source: "Figure 13",
     rules: &["L12"],
     seeded: false,

@@ -30,6 +30,7 @@ fn every_gap(seed: u64) -> Run {
                 let missing = Vec::from_iter(intact.written.iter().filter(is_missing));
                 check_without(&disk, &intact, &missing, "")?;
             }
+            check_missing_segments(&disk, &intact)?;
         }
         Ok(())
     })
@@ -73,6 +74,17 @@ fn check_each_gap(disk: &Disk, intact: &CrashImage, context: &str) -> ScenarioRe
     check_without(disk, intact, &[], context)?;
     for batch in &intact.written {
         check_without(disk, intact, &[batch], context)?;
+    }
+    check_missing_segments(disk, intact)
+}
+
+/// Removes the last segments one by one. The kit reads segments only up to the first gap.
+fn check_missing_segments(disk: &Disk, intact: &CrashImage) -> ScenarioResult {
+    let mut image = intact.clone();
+    while let [_, .., last] = &image.segments[..] {
+        let missing_number = last.number;
+        image.segments.pop();
+        disk.recover(&image).check_missing_segment(&image, missing_number)?;
     }
     Ok(())
 }
