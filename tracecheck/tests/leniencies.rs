@@ -78,8 +78,8 @@ const LENIENCIES: &[(&str, &str)] = &[
     ("D1: a pre-vote before a sync", "D1: a term before its sync"),
     ("E10: a pre-vote, without a reason",
      "E10: a pre-vote of a voter in the candidate's configuration"),
-    // The judge reads no clock, so a leader may count as failed at any time, and as alive until the
-    // election timer fires (thesis §4.2.3).
+    // These rules read no clock, so a leader may count as failed at any time, and as alive until
+    // the election timer fires (thesis §4.2.3).
     ("E7: a vote while the leader is alive", "E7: a shorter log"),
     ("E8: ignored because of a live leader", "E8: a vote request ignored without a live leader"),
     ("E10: a live leader", "E10: a leader that has been silent for too long"),
@@ -170,6 +170,8 @@ const LENIENCIES: &[(&str, &str)] = &[
     // The paper sets no deadline.
     ("L8: the last committed entry is applied late",
      "L8: the last committed entry is never applied"),
+    // A leader that pipelines sends many messages during one sync.
+    ("L8: applied after a burst of messages", "L8: the last committed entry is never applied"),
     ("K5: two entries applied in one step, and one not executed before the end",
      "K5: an entry is skipped"),
     ("K5: a snapshot of the state before the last entry",

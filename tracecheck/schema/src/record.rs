@@ -54,8 +54,8 @@ pub struct RunId {
 pub struct Record {
     /// The node that recorded it, the node's incarnation, and the record's sequence number.
     pub at: Stamp,
-    /// Nanoseconds since the start of the run, in virtual or monotonic time. For display only:
-    /// events are never ordered by time.
+    /// Nanoseconds since the start of the run, in virtual or monotonic time. Events are never
+    /// ordered by time.
     pub t_ns: u64,
     /// What happened.
     pub event: Event,

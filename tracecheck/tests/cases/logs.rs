@@ -130,11 +130,26 @@ fn compacted_with(second: u64) -> Script {
     script.record(1, written).record(1, Event::LogCompact { upto: 3 }).apply(1, 3, 13).clone()
 }
 
-/// Like `applies`, followed by `count` heartbeats from s1.
-fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
-    apply_entries(indexes)
-        .each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[]))
-        .clone()
+/// Adds `count` heartbeats from s1 to s2, `gap_ms` apart.
+fn add_heartbeats(script: &mut Script, count: u64, gap_ms: u64) -> &mut Script {
+    let start_ns = script.last().t_ns;
+    for number in 1..=count {
+        script.append_record(1, 2, 1, (0, 0), &[]).last().t_ns =
+            start_ns + number * gap_ms * 1_000_000;
+    }
+    script
+}
+
+/// s2 never applies an entry that one message both appends and commits.
+fn appended_and_committed() -> Script {
+    let mut script = Script::committed(&FOUR_ENTRIES[..1]);
+    script.set(2, |state| state.commit_index = 2).heartbeat(1, 2, 1).write(2, &FOUR_ENTRIES[1..2]);
+    for seconds in 1..=30 {
+        script.later(seconds, |script| {
+            script.heartbeat(1, 2, 1);
+        });
+    }
+    script.end()
 }
 
 #[rustfmt::skip]
@@ -161,10 +176,14 @@ fn apply_order_cases() -> Cases {
             Script::committed(&FOUR_ENTRIES).set(1, |state| state.commit_index = 3).timeout(1).end(),
             "s1 moved its commit index back from 4 to 3.",
             &["s1#17 commit index 4", "s1#18 a lower commit index"])
-        .fail("the last committed entry is never applied", followed_by_heartbeats(&[2, 3], 30).end(),
+        .fail("the last committed entry is never applied", add_heartbeats(&mut apply_entries(&[2, 3]), 30, 25).end(),
             "s1 has known for 30 heartbeats that entry 4 is committed, but has not applied it.",
             &["s1#17 commit index 4", "s1#49 entry 4 has not been applied yet"])
-        .pass("the last committed entry is applied late", followed_by_heartbeats(&[2, 3], 29).apply(1, 4, 14).end(), 3)
+        .pass("the last committed entry is applied late", add_heartbeats(&mut apply_entries(&[2, 3]), 29, 25).apply(1, 4, 14).end(), 3)
+        .pass("applied after a burst of messages", add_heartbeats(&mut apply_entries(&[2, 3]), 30, 24).apply(1, 4, 14).end(), 3)
+        .fail("an entry that one message appends and commits is never applied", appended_and_committed(),
+            "s2 has known for 30 heartbeats that entry 2 is committed, but has not applied it.",
+            &["s2#9 commit index 2", "s2#40 entry 2 has not been applied yet"])
         .pass("in order, without the no-op", apply_entries(&[2, 3, 4]).end(), 3)
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)
         .fail("past an operation that a snapshot compacts in the same step", compacted_with(12).end(),

@@ -17,6 +17,8 @@ pub(crate) const L8: RuleInfo = RuleInfo {
 The service receives every operation exactly once and in log order, so lastApplied increases by one each time.
 Only a leader's no-op is skipped: it has an index, but contains no operation. After a restart, the service
 starts from its snapshot, or empty, and receives all later entries again.
+A server may apply an entry late, for example after its own sync, but within 30 heartbeats. AppendEntries messages
+that are less than 25 ms apart count as one heartbeat.
 Common bugs: two tasks that apply entries concurrently; applying entries up to the end of the log instead of up
 to commitIndex; not applying the last committed entry until the next one is committed; setting commitIndex to an
 older leaderCommit.",
@@ -40,6 +42,10 @@ older leaderCommit.",
 /// The number of heartbeats within which a committed entry must be applied. The paper sets no
 /// limit, and a busy service may consume entries in batches.
 const MAX_LAG_HEARTBEATS: u32 = 30;
+/// Half the labs' heartbeat interval. A message that follows sooner belongs to a burst.
+///
+/// Rejected: a limit in time alone, which would blame a server that was paused.
+const MIN_HEARTBEAT_GAP_NS: u64 = 25_000_000;
 
 #[derive(Default)]
 struct AppliesInOrder {
@@ -56,6 +62,8 @@ struct Progress {
     /// The number of heartbeats sent or received since `last` while a committed entry was waiting
     /// to be applied.
     heartbeats_waited: u32,
+    /// The earliest time at which a message counts as the next of those heartbeats.
+    next_heartbeat_ns: u64,
     /// No entry up to this index is waiting to be applied.
     drained_upto: Index,
     /// The entries after `applied` that are not passed to the service. Tracked separately because
@@ -66,6 +74,8 @@ struct Progress {
 impl Progress {
     /// Replaces the log with these entries, starting at index `from`.
     fn note_write(&mut self, from: Index, entries: &[EntryId]) {
+        // A step's first record shows its commit index before the log has the entries.
+        self.drained_upto = self.drained_upto.min(from - 1);
         drop(self.internal_entries.split_off(&from));
         let internal_entries = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
         self.internal_entries.extend(
@@ -110,9 +120,14 @@ impl Progress {
         let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
         let Some(index) = unapplied.find(|index| is_operation(log.at(*index))) else {
             self.drained_upto = committed;
+            self.heartbeats_waited = 0;
             return;
         };
 
+        if self.heartbeats_waited > 0 && record.t_ns < self.next_heartbeat_ns {
+            return;
+        }
+        self.next_heartbeat_ns = record.t_ns.saturating_add(MIN_HEARTBEAT_GAP_NS);
         self.heartbeats_waited += 1;
         if self.heartbeats_waited < MAX_LAG_HEARTBEATS {
             return;
