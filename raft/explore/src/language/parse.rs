@@ -181,7 +181,10 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
             None => Step::Drop(selector(rest)?),
         },
         "repeat" => Step::Repeat(selector(rest)?),
-        "fail" => Step::Fail(selector(rest)?),
+        "fail" => match link_words {
+            Some(link) => Step::FailAll(selector(link)?),
+            None => Step::Fail(selector(rest)?),
+        },
         "cut" if rest.len() == 1 => Step::Cut(link_set(rest[0])?),
         "heal" if rest.len() < 2 => {
             Step::Heal(rest.first().map_or(Some(LinkSet::All), |word| link_set(word))?)
@@ -208,6 +211,7 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
         "given" => Step::Given(server_at(0)?, Box::new(decode_input(rest.get(1)?)?)),
         "joined" => Step::Joined(server_at(0)?, server_at(1)?),
         "ask" => Step::Ask(scripted_request(rest)?),
+        "retry" => Step::Retry(selector(rest)?),
         "answer" => {
             let link = selector(rest.get(..2)?)?;
             let granted = rest.get(2).and_then(|word| parse_granted(word));

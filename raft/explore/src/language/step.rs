@@ -86,6 +86,7 @@ pub enum Step {
     Drop(Selector),
     DropAll(Selector),
     Fail(Selector),
+    FailAll(Selector),
     /// A call times out.
     TimeOut(Selector),
     /// Drops all messages on these links until they are healed.
@@ -105,6 +106,8 @@ pub enum Step {
         reason: String,
     },
     Ask(ScriptedRequest),
+    /// A scripted leader continues until its last request has succeeded.
+    Retry(Selector),
     Answer {
         link: Selector,
         /// The reply to a vote or pre-vote request. For other requests, a scripted server derives
@@ -176,6 +179,8 @@ impl Step {
             | Step::Drop(link)
             | Step::DropAll(link)
             | Step::Fail(link)
+            | Step::FailAll(link)
+            | Step::Retry(link)
             | Step::TimeOut(link)
             | Step::Ask(ScriptedRequest { link, .. })
             | Step::Answer { link, .. }

@@ -28,10 +28,7 @@ impl World {
         (granted, term): (bool, Option<Term>),
         reason: &str,
     ) -> ScenarioResult {
-        let last_reply = self.packets.iter().rev().find_map(|packet| match &packet.message {
-            Message::Reply(_, rep) if packet.matches(link) => Some(rep),
-            _ => None,
-        });
+        let last_reply = self.last_reply(link).map(|(_, rep)| rep);
         let did_grant = match last_reply {
             Some(Rep::PreVote(rep) | Rep::Vote(rep)) => rep.granted,
             Some(Rep::Append(rep)) => rep.success,

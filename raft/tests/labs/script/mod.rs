@@ -10,7 +10,8 @@
 //!
 //! A graded script must not depend on which harmless writes and messages a core leaves out. The
 //! variants `redundant-writes` and `redundant-messages` check this. A script that was recorded from
-//! a run counts every write and message, so `skip_redundant` is optional.
+//! a run counts every write and message, so `skip_redundant` is optional. Where a correct
+//! follower may reject a request, `retry` comes before the expectation.
 //!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line
@@ -39,6 +40,7 @@
 //! repeat s1->s2 …                         deliver a copy; the message stays in flight
 //! drop s1->s2 …                           drop the message; `drop s1->s2 all` drops all messages on that link
 //! fail s1->s2 …                           the call times out; the message stays in flight, and is late
+//! fail s1->s2 entries all                 … for all such messages that are in flight now, if any
 //! timeout s1->s2 [entries|install]        the oldest such call of s1 times out, whether or not its message is lost
 //! cut s1->s2                              disconnect the link in this direction; `cut s1`: all links from and to s1
 //! heal s1->s2                             … and reconnect it; `heal s1`, or `heal` for all links
@@ -53,6 +55,8 @@
 //! ask s4->s1 vote term=5 log=2:1          a scripted server's request (last entry: index 2, term 1), delivered at once
 //! ask s4->s1 append term=2 prev=1:1 entries=2,2 commit=1     … with entries of these terms
 //! ask s4->s1 install term=2 log=5:2 data=abc offset=0 done   … a chunk of a snapshot up to index 5
+//! retry s4->s1                            if s1 rejected the last of these, s4 continues like a real leader: it follows
+//!                                         the hint, or sends its snapshot again from where s1 says; s1 syncs meanwhile
 //! answer s4->s1 vote granted [term=5]     a scripted server replies to the oldest such request; the reply is in flight
 //! answer s4->s1 append [term=5]           … based on its log, like a real server
 //!
@@ -88,6 +92,7 @@ mod network;
 pub(crate) mod peer_indexes;
 mod real;
 mod required_copies;
+mod scripted_leader;
 mod scripted_log;
 mod scripted_server;
 mod traffic;

@@ -87,6 +87,11 @@ impl ScriptedLog {
         InstallReply { term: self.term, received: args.offset + args.data.len() as u64, installed }
     }
 
+    /// Returns the term of the entry at each index that it has mentioned as the latest leader.
+    pub(super) fn announced_terms(&self) -> &BTreeMap<Index, Term> {
+        &self.announced.1
+    }
+
     /// Adds the entries from a message that the server sends as the leader of its term. Returns the
     /// new ones.
     ///

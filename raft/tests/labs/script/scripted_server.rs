@@ -26,24 +26,25 @@ pub(super) struct ScriptedServer {
     pub(super) log: ScriptedLog,
     /// The commit index that it claims as a leader.
     commit: Index,
+    /// The snapshot chunks that it has sent.
+    pub(super) chunks: Vec<InstallArgs>,
 }
 
 impl World {
     /// Sends a request from a scripted server, which is delivered immediately.
-    pub(super) fn send_scripted_request(&mut self, scripted: &ScriptedRequest) {
-        let from = scripted.link.from;
-        let to = scripted.link.to;
-        let term = scripted.term;
-        let req = request(scripted);
+    pub(super) fn send_scripted_request(&mut self, link: &Selector, req: Req) {
+        let Selector { from, to, .. } = *link;
+        let term = req.term();
         let Some(server) = self.scripted.get_mut(&from) else { return };
         let recorder = server.host.recorder().clone();
         match &req {
-            Req::Vote(_) => {
+            Req::Vote(args) => {
                 server.log.term = server.log.term.max(term);
-                let state = claimed_state(Role::Candidate, term, scripted.last);
+                let state = claimed_state(Role::Candidate, term, (args.last_index, args.last_term));
                 recorder.record(Event::VoteRequest { server_id: from, term }, Some(state), None);
             }
             Req::Append(args) if !args.is_bare() => server.record_leader_events(to, args),
+            Req::Install(args) => server.chunks.push(args.clone()),
             _ => {}
         }
         let votes_for = matches!(req, Req::Vote(_)).then_some(from);
@@ -155,7 +156,7 @@ impl ScriptedServer {
                 Event::Restored { term, voted_for, snap_index: 0, snap_term: 0, entries };
             host.recorder().record(restored, state, None);
         }
-        ScriptedServer { me, host, log, commit: 0 }
+        ScriptedServer { me, host, log, commit: 0, chunks: Vec::new() }
     }
 
     /// Replies to a request. `granted` is the reply to a vote request. `term` sets the term of the
@@ -277,7 +278,8 @@ fn claimed_state(role: Role, term: Term, (last_index, last_term): (Index, Term))
     State { term, role, voted_for: None, leader_id: None, commit_index: 0, last_index, last_term }
 }
 
-fn request(request: &ScriptedRequest) -> Req {
+/// Returns the message that an `ask` line describes.
+pub(super) fn request(request: &ScriptedRequest) -> Req {
     let from = request.link.from;
     let term = request.term;
     let vote =

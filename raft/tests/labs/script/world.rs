@@ -3,7 +3,7 @@
 use super::message::{Message, Topic};
 use super::moment::Moment;
 use super::real::RealServer;
-use super::scripted_server::ScriptedServer;
+use super::scripted_server::{ScriptedServer, request};
 use super::step::{Script, Selector, Step};
 use super::traffic::MAX_DELIVERIES;
 use super::words::{role_name, timer_word};
@@ -11,7 +11,9 @@ use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
 use labrpc::schema::Stamp;
 use labrpc_sim::{Options, Sim};
-use raft::core::{Call, Config, Durability, Hard, Input, Role, Saved, Server, Timer, UnsafeMode};
+use raft::core::{
+    Call, Config, Durability, Hard, Input, Rep, Req, Role, Saved, Server, Timer, UnsafeMode,
+};
 use raft_explore::properties::{PropertyMonitor, View};
 use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -215,6 +217,7 @@ impl World {
                 let packet = self.find(text, link)?;
                 self.fail(packet);
             }
+            Step::FailAll(link) => self.fail_all(link),
             Step::TimeOut(link) => self.time_out(link)?,
             Step::Cut(links) => self.set_cut(*links, true),
             Step::Heal(links) => self.set_cut(*links, false),
@@ -273,7 +276,8 @@ impl World {
             Step::Joined(notified, server) => {
                 self.step(*notified, Input::Joined { server: *server }, None)
             }
-            Step::Ask(request) => self.send_scripted_request(request),
+            Step::Ask(ask) => self.send_scripted_request(&ask.link, request(ask)),
+            Step::Retry(link) => self.retry(link).await,
             Step::Answer { link, granted, term } => self.answer(text, link, *granted, *term)?,
             Step::ExpectServer { server, expected, reason } => {
                 self.expect_server(*server, expected, reason)?
@@ -361,6 +365,23 @@ impl World {
             real.finish_call(call);
         }
         self.step(caller, Input::Reply { from: peer, req, rep: None, late: false }, None);
+    }
+
+    /// Fails the calls of these messages, but not of those that are sent in response.
+    fn fail_all(&mut self, link: &Selector) {
+        for position in 0..self.packets.len() {
+            if self.packets[position].matches(link) && !self.packets[position].late {
+                self.fail(position);
+            }
+        }
+    }
+
+    /// Returns the newest such reply in flight, and the request that it answers.
+    pub(super) fn last_reply(&self, link: &Selector) -> Option<(&Req, &Rep)> {
+        self.packets.iter().rev().find_map(|packet| match &packet.message {
+            Message::Reply(req, rep) if packet.matches(link) => Some((req, rep)),
+            _ => None,
+        })
     }
 
     fn check_properties(&mut self) -> ScenarioResult {
