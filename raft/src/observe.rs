@@ -20,7 +20,9 @@ use crate::core::{
     Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer,
     VoteArgs, Write, reserved,
 };
-use effects::{append_entry, change_event, delivery_event, snapshot_taken, write_event};
+use effects::{
+    append_entry, change_event, delivery_event, snapshot_taken, unanswered, write_event,
+};
 use entries::{configuration, configurations, ids, member_lists};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
@@ -153,6 +155,10 @@ impl Observer {
             recorder.record(event, Some(step.after.into()), None);
         };
 
+        // This comes first, because the judge may stop the run at the step's next record.
+        if let Some(event) = unanswered(&step) {
+            recorder.record(event, None, None);
+        }
         match step.input {
             Input::Request { from, req, .. } => {
                 self.record_received(
@@ -293,10 +299,11 @@ impl Observer {
         match effect {
             Effect::Write(write) => record(write_event(&step.after, write)),
             Effect::Changed(change) => record(change_event(&step.after, change)),
-            Effect::Reply { rep, .. } => {
+            Effect::Reply { call: answered, rep } => {
                 // An InstallSnapshot is visible in its writes and deliveries, and a TimeoutNow in
                 // the election that follows.
-                if let Input::Request { from, req, .. } = step.input
+                if let Input::Request { from, call, req } = step.input
+                    && call == answered
                     && !matches!(req, Req::Install(_) | Req::TimeoutNow(_))
                 {
                     record(self.reply_event(step, *from, req, rep));

@@ -149,6 +149,7 @@ fn protocol_phrase(event: &Event) -> Option<String> {
             Some(KitEvent::Tracer { node, identity }) => format!("{node} is the tracer {identity}"),
             Some(KitEvent::WriteExecuted { op, index, .. }) => format!("executes {op} at {index}"),
             Some(KitEvent::KeyChanged { key }) => format!("changes {key}"),
+            Some(KitEvent::Unanswered { from, .. }) => format!("will not answer {from}"),
             _ => format!("{name} {}", format_fields(fields)).trim().to_owned(),
         },
         Event::SpanStart { name, fields, .. } => {

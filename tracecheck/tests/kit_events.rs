@@ -2,10 +2,10 @@
 
 use crate::script::{op, s};
 use serde_json::json;
-use tracecheck::schema::{Event, KitEvent, Node};
+use tracecheck::schema::{Event, Kind, KitEvent, Node};
 
 /// One event of each kind, with its recorded body. Released traces contain these bytes.
-fn examples() -> [(KitEvent, &'static str); 8] {
+fn examples() -> [(KitEvent, &'static str); 9] {
     let (text, model) = ("Pop fails".to_owned(), "Queue".to_owned());
     [
         (
@@ -26,6 +26,10 @@ fn examples() -> [(KitEvent, &'static str); 8] {
         (
             KitEvent::KeyChanged { key: "x".to_owned() },
             r#""raftlab::key changed","fields":{"key":"x"}"#,
+        ),
+        (
+            KitEvent::Unanswered { kind: Kind::VoteRequest, from: s(2) },
+            r#""raftlab::unanswered","fields":{"from":"s2","kind":"VoteRequest"}"#,
         ),
         (
             KitEvent::Operation { text, model, value: vec![1], invocation: Some(7) },

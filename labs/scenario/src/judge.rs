@@ -7,7 +7,7 @@ use crate::thread_errors;
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness};
-use tracecheck_schema::{Action, Node};
+use tracecheck_schema::{Action, KitEvent, Node};
 
 /// Why a run failed.
 #[derive(Debug)]
@@ -74,6 +74,43 @@ impl Failure {
 
 /// Returns why the run failed, or `None` if it passed.
 pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
+    let failure = from_ending(scenario, run)?;
+    let has_own_cause = failure.location().is_some()
+        || matches!(
+            failure.kind,
+            CauseKind::NotImplemented | CauseKind::Stuck | CauseKind::Misused
+        );
+    match from_unanswered_request(run) {
+        Some(cause) if !has_own_cause => Some(Failure { loses_data: failure.loses_data, ..cause }),
+        _ => Some(failure),
+    }
+}
+
+/// Describes the first request that a Raft core did not answer in its step. The trace then lacks
+/// the vote or the acknowledgement, so a rule would blame the wrong code or the wrong server.
+///
+/// Decision: this only explains a failure. Rejected: failing the run, because to the other servers
+/// a missing reply is just a lost message.
+fn from_unanswered_request(run: &Run) -> Option<Failure> {
+    run.records.iter().find_map(|record| {
+        let KitEvent::Unanswered { kind, from } = KitEvent::decode(&record.event)? else {
+            return None;
+        };
+        let server = record.at.node;
+        let message = format!(
+            "{server} received {} from {from}, but left it unanswered in that step.",
+            kind.phrase()
+        );
+        let expected = "It should answer every request with an `Effect::Reply` in the step in \
+                        which the request arrives, even to refuse it. The kit holds the reply \
+                        back until the writes before it are on disk.";
+        let lines = vec![("happened", message), ("should", expected.to_owned())];
+        let witness = Witness { at: record.at, note: "no reply".to_owned() };
+        Some(Failure::new(CauseKind::Expectation, lines, Focus::Witnesses(vec![witness])))
+    })
+}
+
+fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
     Some(match &run.ending {
         Ending::Completed => return from_verdicts(scenario, run),
         Ending::Wanted(_) => return None,

@@ -3,7 +3,7 @@
 use super::Step;
 use super::entries::ids;
 use crate::core::{AppendArgs, Change, Durable, Effect, Input, Server, State, Write, reserved};
-use labrpc::schema::Event;
+use labrpc::schema::{Event, KitEvent};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Returns the event for a completed sync.
@@ -26,6 +26,17 @@ pub(super) fn snapshot_taken(step: &Step<'_>) -> Option<Event> {
             Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
         },
     )
+}
+
+/// Returns the event for a request that the step has not answered.
+pub(super) fn unanswered(step: &Step<'_>) -> Option<Event> {
+    let Input::Request { from, call, req } = step.input else { return None };
+    let is_answer =
+        |effect: &Effect| matches!(effect, Effect::Reply { call: to, .. } if to == call);
+    if step.effects.iter().any(is_answer) {
+        return None;
+    }
+    Some(KitEvent::Unanswered { kind: req.kind(), from: *from }.encode())
 }
 
 /// Returns the event for a delivery to the service.

@@ -4,9 +4,9 @@
 //! - Reason: every released reader accepts them.
 //! - Rejected: new actions, because code that matches on all events would no longer compile.
 
-use crate::{Event, Fields, Index, LEVEL_FIELD, Node, Op, Server};
+use crate::{Event, Fields, Index, Kind, LEVEL_FIELD, Node, Op, Server};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const PREFIX: &str = "raftlab::";
 
@@ -17,6 +17,7 @@ const RULES: &str = "raftlab::rules";
 const TRACER: &str = "raftlab::tracer";
 const WRITE_EXECUTED: &str = "raftlab::write executed";
 const KEY_CHANGED: &str = "raftlab::key changed";
+const UNANSWERED: &str = "raftlab::unanswered";
 
 const MODEL_FIELD: &str = "raftlab::model";
 const VALUE_FIELD: &str = "raftlab::value";
@@ -41,6 +42,8 @@ pub enum KitEvent {
     WriteExecuted { op: Op, index: Index, operation: u64 },
     /// The entry of the next `StoreExecuted` has set or deleted this key.
     KeyChanged { key: String },
+    /// A Raft core has not answered a request in the step in which it arrived.
+    Unanswered { kind: Kind, from: Server },
     /// The invocation of an operation on a project's model, or the response if `invocation` is set.
     /// `text` is the event's name.
     Operation { text: String, model: String, value: Vec<u8>, invocation: Option<u64> },
@@ -120,6 +123,12 @@ impl KitEvent {
             fields: &[("key", "the key")],
         },
         KitEventKind {
+            name: UNANSWERED,
+            is_field: false,
+            description: "A Raft core has not answered a request in the step in which it arrived.",
+            fields: &[("kind", "the kind of request"), ("from", "its sender")],
+        },
+        KitEventKind {
             name: MODEL_FIELD,
             is_field: true,
             description: "A client invokes an operation on a project's model, or receives its \
@@ -179,6 +188,9 @@ impl KitEvent {
                 (WRITE_EXECUTED.to_owned(), fields)
             }
             KitEvent::KeyChanged { key } => (KEY_CHANGED.to_owned(), vec![("key", key.into())]),
+            KitEvent::Unanswered { kind, from } => {
+                (UNANSWERED.to_owned(), vec![("kind", json!(kind)), ("from", join(&[from]))])
+            }
             KitEvent::Operation { text, model, value, invocation } => {
                 let mut fields = vec![(MODEL_FIELD, model.into()), (VALUE_FIELD, value.into())];
                 fields.extend(invocation.map(|seq| (INVOCATION_FIELD, seq.into())));
@@ -218,6 +230,10 @@ impl KitEvent {
                 operation: number("operation")?,
             },
             KEY_CHANGED => KitEvent::KeyChanged { key: text("key")?.to_owned() },
+            UNANSWERED => KitEvent::Unanswered {
+                kind: Kind::deserialize(fields.get("kind")?).ok()?,
+                from: text("from")?.parse().ok()?,
+            },
             _ => {
                 let model = text(MODEL_FIELD)?.to_owned();
                 // An operation with a damaged value must not vanish from the history.

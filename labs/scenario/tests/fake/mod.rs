@@ -9,7 +9,7 @@ use scenario_fixtures::troubled;
 use std::sync::atomic::{AtomicU64, Ordering};
 use trace::{Trace, follower, leader};
 use tracecheck::Witness;
-use tracecheck_schema::{Event, Header, Kind, Node, Server, Stamp, Timer};
+use tracecheck_schema::{Event, Header, Kind, KitEvent, Node, Server, Stamp, Timer};
 
 pub(crate) const S1: Server = Server(1);
 pub(crate) const S2: Server = Server(2);
@@ -32,6 +32,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_04_nobody_leads", no_leader),
         scenario("lab2b_05_absurd", invalid_effect),
         scenario("lab2b_06_slow", slow),
+        scenario("lab2c_09_unanswered", unanswered),
         scenario("lab2d_01_rarely_exercised", rarely_elects),
         Scenario { rules: &[], ..scenario("lab3a_01_every_rule", examples::example) },
     ]
@@ -78,6 +79,17 @@ fn rarely_elects(seed: u64) -> Run {
         trace.records.truncate(3);
     }
     judged_run("rarely_exercised", seed, trace, Ending::Completed)
+}
+
+/// s3 does not answer a request. From seed 3 on, a rule is broken as well.
+fn unanswered(seed: u64) -> Run {
+    let mut trace = Trace::elected(seed);
+    let event = KitEvent::Unanswered { kind: Kind::VoteRequest, from: S1 }.encode();
+    trace.push(S3, event, follower(0, None, None), None);
+    if seed >= 3 {
+        trace.push(S3, Event::CoordElected { server_id: S3, term: 1 }, leader(1, S3), None);
+    }
+    judged_run("unanswered", seed, trace, Ending::Completed)
 }
 
 /// s3, which has never heard of term 1, declares itself leader of that term.

@@ -12,6 +12,7 @@ tests! {
     passing_but_irreproducible_runs_fail,
     unmet_expectations_show_elections_not_heartbeats,
     invalid_actions_are_not_reported_as_panics,
+    an_unanswered_request_explains_a_failure_but_causes_none,
     rules_that_are_not_exercised_fail,
     every_report_fits_a_screen,
     every_rule_has_a_complete_report,
@@ -145,6 +146,13 @@ fn unmet_expectations_show_elections_not_heartbeats() {
     let end =
         "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";
     assert_contains(&report, end);
+}
+
+fn an_unanswered_request_explains_a_failure_but_causes_none() {
+    let failed = join_lines(&report("lab2c_09_unanswered", 3));
+    assert_contains(&failed, "s3 received a RequestVote RPC from s1, but left it unanswered");
+    assert!(!failed.contains("E6"), "{failed}");
+    assert_eq!(report("lab2c_09_unanswered", 0), "");
 }
 
 fn invalid_actions_are_not_reported_as_panics() {

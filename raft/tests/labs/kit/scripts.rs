@@ -1,9 +1,14 @@
 //! Tests of the kit: check that scripts give students correct explanations.
 
 use super::Test;
+use crate::harness::simulate_without_servers;
 use crate::record;
 use crate::script::{Script, play};
+use crate::setup::Setup;
 use anyhow::ensure;
+use labrpc::schema::{Kind, KitEvent};
+use raft::core::{Core, Input, Req, Saved, Server, TimeoutArgs};
+use raft::observe::{Observer, Step};
 use scenario::Ending;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,6 +20,11 @@ pub(super) const TESTS: &[(&str, Test)] = &[
     ("a_reason_explains_a_single_condition", a_reason_explains_a_single_condition),
     ("a_scripted_leader_does_not_contradict_itself", a_scripted_leader_does_not_contradict_itself),
     ("a_scripted_server_replies_based_on_its_log", a_scripted_server_replies_based_on_its_log),
+    (
+        "a_scripted_leader_continues_after_a_rejection",
+        a_scripted_leader_continues_after_a_rejection,
+    ),
+    ("an_unanswered_request_is_recorded", an_unanswered_request_is_recorded),
 ];
 
 /// Cargo rebuilds nothing in a copy that includes `target`.
@@ -81,6 +91,53 @@ fn a_scripted_server_replies_based_on_its_log() -> anyhow::Result<()> {
     let run = play("kit_played_log", "§5.3", None, text);
     let refused = run.records.iter().any(|record| record.event.action().name() == "AppendReject");
     ensure!(refused && matches!(run.ending, Ending::Completed), "{:?}", run.ending);
+    Ok(())
+}
+
+/// In each case, s1 has missed a message, and rejects the next one.
+fn a_scripted_leader_continues_after_a_rejection() -> anyhow::Result<()> {
+    let cases = [
+        ("append term=1 entries=1,1", "append term=1 prev=2:1 entries=1", "log=1,1,1"),
+        ("install term=1 log=5:1 data=abc done", "append term=1 prev=5:1 entries=1", "last=6"),
+        ("install term=1 log=5:1 data=a", "install term=1 log=5:1 data=b offset=1 done", "last=5"),
+    ];
+    for (lost, rejected, result) in cases {
+        let text = format!(
+            "durable\nreplicate\nservers s1 s2 s3\nreal s1\n\
+             cut s1\nask s2->s1 {lost}\nheal\nask s2->s1 {rejected}\nsync s1\n\
+             expect s1->s2 refused\nretry s2->s1\nexpect s1->s2 accepted\nexpect s1 {result}\n"
+        );
+        let run = play("kit_retried", "§5.3", None, &text);
+        ensure!(matches!(run.ending, Ending::Completed), "{rejected}: {:?}", run.ending);
+    }
+    Ok(())
+}
+
+/// The step ignores a higher term, so the judge stops the run at its first record.
+fn an_unanswered_request_is_recorded() -> anyhow::Result<()> {
+    let (me, from) = (Server(1), Server(2));
+    let setup = Setup::new("kit_unanswered", 2);
+    let (core, _) = Core::restore(me, setup.config(), Saved::default());
+    let run = simulate_without_servers(0, setup, async move |sim, _| {
+        let recorder = sim.start(me.into()).recorder().clone();
+        let mut observer = Observer::new(me);
+        observer.started(core.state(), &Saved::default(), &[], &recorder);
+        let req = Req::TimeoutNow(TimeoutArgs { term: 1, leader: from });
+        let step = Step {
+            input: &Input::Request { from, call: 0, req },
+            cause: None,
+            before: core.state(),
+            effects: &[],
+            after: core.state(),
+            membership: core.membership(),
+            log: core.log(),
+        };
+        observer.observe(step, &recorder);
+        Ok(())
+    });
+    let expected = KitEvent::Unanswered { kind: Kind::TimeoutNowRequest, from }.encode();
+    ensure!(matches!(run.ending, Ending::Violation(_)), "{:?}", run.ending);
+    ensure!(run.records.iter().any(|record| record.event == expected), "{:?}", run.records);
     Ok(())
 }
 
