@@ -192,8 +192,12 @@ impl Game {
         let cluster = self.cluster.clone();
         let request = format!("to append {}", show(&command));
         cluster.deliveries.borrow_mut().record_proposal(&command);
+        let administrators = self.administrators.clone();
         let task = async move {
             let before = raft.state();
+            // A leader may refuse commands while it transfers its leadership (thesis §3.10).
+            let may_refuse = before.role == Role::Leader
+                && administrators.is_some_and(|administrators| administrators.has_open_transfer());
             let start = cluster.sim.now();
             let result = raft.propose(command.clone()).await;
             let after = raft.state();
@@ -204,6 +208,7 @@ impl Game {
                 Ok(entry) => cluster.deliveries.borrow_mut().record_entry(server, entry, &command),
                 Err(ProposeError::NotLeader(NotLeader { leader }))
                     if is_unchanged
+                        && !may_refuse
                         && (leader != after.leader_id || after.role == Role::Leader) =>
                 {
                     let name_of = |leader: Option<Server>| {

@@ -534,6 +534,11 @@ const RPC_COUNTS: Scenario = Scenario {
     run: rpc_counts,
 };
 
+/// The limit on messages with entries, and on those with only a commit index. A leader that
+/// pipelines sends one of each per command and follower, which makes 22. It may have to send each
+/// again, because a message that overtakes another is rejected.
+const MAX_APPENDS: u64 = 50;
+
 fn rpc_counts(seed: u64) -> Run {
     simulate(seed, Setup::new(RPC_COUNTS.name, 3), async |cluster| {
         let servers = cluster.all();
@@ -552,14 +557,14 @@ fn rpc_counts(seed: u64) -> Run {
             &cluster,
             leader,
             appends_with_commands,
-            30,
+            MAX_APPENDS,
             "non-empty AppendEntries messages for ten concurrent commands",
         )?;
         check_message_count(
             &cluster,
             leader,
             empty_appends,
-            24,
+            MAX_APPENDS,
             "empty AppendEntries messages (excluding heartbeats) for ten concurrent commands",
         )?;
         let before = cluster.sim.counters().rpcs;

@@ -6,7 +6,7 @@ use adversary::{Adversary, Dice, Task};
 use monitors::raft::Configurations;
 use raft::core::{ChangeError, Membership, Role, Server};
 use scenario::{ScenarioResult, list, unmet};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// A request to change the membership.
@@ -26,6 +26,8 @@ pub(super) struct Administrators {
     dice: Rc<Dice>,
     configurations: Rc<RefCell<Configurations>>,
     requests: Rc<RefCell<Vec<Request>>>,
+    /// The number of unanswered requests for a transfer.
+    open_transfers: Rc<Cell<u32>>,
 }
 
 impl Administrators {
@@ -44,7 +46,18 @@ impl Administrators {
         let cluster = cluster.clone();
         let adversary = adversary.clone();
         let rng = rng.clone();
-        Administrators { cluster, adversary, dice: rng, configurations, requests: Rc::default() }
+        Administrators {
+            cluster,
+            adversary,
+            dice: rng,
+            configurations,
+            requests: Rc::default(),
+            open_transfers: Rc::default(),
+        }
+    }
+
+    pub(super) fn has_open_transfer(&self) -> bool {
+        self.open_transfers.get() > 0
     }
 
     /// Returns the voters and learners of the last committed configuration.
@@ -154,10 +167,13 @@ impl Administrators {
         };
         let successor = to.map_or("any other voter".to_owned(), |to| to.to_string());
         let request = format!("to transfer leadership to {successor}");
+        let open_transfers = self.open_transfers.clone();
         let task = async move {
             let term = raft.state().term;
             let members = raft.members();
+            open_transfers.update(|count| count + 1);
             let result = raft.transfer(to).await;
+            open_transfers.update(|count| count - 1);
             let state = raft.state();
             if result.is_ok()
                 && to != Some(server)

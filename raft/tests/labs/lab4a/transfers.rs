@@ -102,9 +102,13 @@ fn transfer_to_unreachable(seed: u64) -> Run {
         cluster.agree(b"missed", &rest).await?;
         let transfer = cluster.request_transfer(leader, lagging);
         let start = cluster.sim.now();
-        let pending_proposal = cluster.propose(leader, b"waits for the outcome");
-        let (result, proposal) = tokio::join!(transfer, pending_proposal);
+        let command = b"waits for the outcome";
+        let (result, mut proposal) = tokio::join!(transfer, cluster.propose(leader, command));
         let result = result?;
+        // The leader may refuse commands during the transfer, but not after it.
+        if proposal.is_none() {
+            proposal = cluster.propose(leader, command).await;
+        }
         let elapsed = cluster.sim.now() - start;
         if result.is_ok() || proposal.is_none() || elapsed > Duration::from_millis(MAX_TRANSFER_MS)
         {
@@ -115,7 +119,11 @@ fn transfer_to_unreachable(seed: u64) -> Run {
                      unreachable. The result was {result:?} after {} ms, and a command proposed in \
                      the meantime {}.",
                     elapsed.as_millis(),
-                    if proposal.is_some() { "was accepted" } else { "was refused" }
+                    if proposal.is_some() {
+                        "was accepted"
+                    } else {
+                        "was refused, also afterwards"
+                    }
                 ),
                 format!(
                     "{leader} should have given up after one election timeout, and should have \
