@@ -7,17 +7,15 @@ mod retries;
 
 use crate::adversary;
 use crate::check::{check_value, describe, design_violation, ok};
-use crate::client::{Client, connect};
+use crate::client::Client;
 use crate::harness::simulate_single_server;
-use crate::lone::{SERVER, SingleServerWorld};
-use crate::programs::STATE_BYTES;
+use crate::lone::SingleServerWorld;
+use crate::programs::{PUT_AND_GET, STATE_BYTES};
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use futures::future::join;
-use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response};
-use kvclient::remote::Remote;
+use kvclient::protocol::{Request, Response};
 use kvclient::{KvError, Patience};
-use labrpc::schema::Node;
 use labrpc_sim::{Link, Options};
 use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 use std::time::Duration;
@@ -363,6 +361,8 @@ async fn lost_reply_then_refusals(world: &SingleServerWorld) -> ScenarioResult {
 
 /// The number of clients that the test simulates.
 const CLIENTS: u32 = 100_000;
+/// The number of clients that the server handles in one turn.
+const CLIENTS_PER_BATCH: u32 = 100;
 /// The maximum number of bytes that the server may store for each client.
 const MAX_BYTES_PER_CLIENT: u64 = 200;
 
@@ -383,24 +383,14 @@ fn memory(seed: u64) -> Run {
         Options { record: false, limit: Duration::from_secs(3_600), ..Options::default() };
     let setup = Setup { options, ..Setup::new(MEMORY.name, 1) };
     simulate_single_server(seed, setup, async |world| {
-        let host = world.sim.start(Node::Client(1));
-        let remote = Remote::new(host.clone(), SERVER, connect(&world.sim, &host, SERVER));
-        // Large values, so that a server that stores the result of each client's last get exceeds
-        // the limit.
-        let padding = "x".repeat(1_000);
-        for client_id in 1..=CLIENTS {
-            let value = format!("{padding}{client_id}");
-            let steps = [
-                (KvCall::Put { key: "k".to_owned(), value: value.clone() }, KvOutcome::Done {}),
-                (KvCall::Get { key: "k".to_owned() }, KvOutcome::Value { value }),
-            ];
-            for ((call, outcome), op_id) in steps.into_iter().zip(1..) {
-                let request = Request { op: Op { client_id, op_id }, call };
-                let response = remote.request(&request, host.now() + Duration::from_secs(1)).await;
-                if response != Some(Response::Done(outcome)) {
-                    return Err(unexpected_response(&request, response));
-                }
+        for first in (1..=CLIENTS).step_by(CLIENTS_PER_BATCH as usize) {
+            let clients = first..first + CLIENTS_PER_BATCH;
+            if let Err((request, response)) = world.server.call_async(&PUT_AND_GET, clients).await {
+                return Err(unexpected_response(&request, Some(response)));
             }
+            // The time that these requests would take on the network. The server may use it to
+            // clean up.
+            world.sleep_ms(6 * u64::from(CLIENTS_PER_BATCH)).await;
         }
         let bytes_per_client = world.server.call(&STATE_BYTES, ()) as u64 / u64::from(CLIENTS);
         if bytes_per_client <= MAX_BYTES_PER_CLIENT {

@@ -4,7 +4,8 @@
 pub(crate) mod recovery;
 pub(crate) mod shards;
 
-use kvclient::protocol::{KvCall, KvOutcome, Op, SERVICE};
+use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response, SERVICE};
+use kvclient::remote::Handlers;
 use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
 use kvclient::{KvClient, KvError, Patience};
 use kvserver::{KvServer, Limits, LoneServer, Machine, PeerEnds, handlers};
@@ -20,6 +21,7 @@ use scenario::program::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 use tarpc::RequestName;
 
@@ -40,6 +42,7 @@ pub(crate) static PROGRAMS: Programs = Programs {
 const ENTRIES: &[&dyn Entry] = &[
     &START_LONE,
     &SERVE,
+    &PUT_AND_GET,
     &STATE_BYTES,
     &EXECUTE,
     &START_REPLICATED,
@@ -99,6 +102,38 @@ pub(crate) const SERVE: Function<Lone, (), ()> = Function {
         (node.serve)(SERVICE, handlers::lone(&node.host, server.clone()))
     },
 };
+
+/// Lets each of these clients put a value and get it. Returns the first wrong response.
+///
+/// The requests bypass the network, because sending 200,000 to another process takes over a minute.
+pub(crate) const PUT_AND_GET: AsyncFunction<Lone, Range<u32>, Result<(), (Request, Response)>> =
+    AsyncFunction {
+        name: "put and get",
+        run: |lone, clients| {
+            Box::pin(async move {
+                for (request, outcome) in clients.flat_map(put_and_get) {
+                    let response = lone.server.request(request.clone()).await;
+                    if response != Response::Done(outcome) {
+                        return Err((request, response));
+                    }
+                }
+                Ok(())
+            })
+        },
+    };
+
+/// Returns a client's two requests, each with its correct outcome.
+fn put_and_get(client_id: u32) -> [(Request, KvOutcome); 2] {
+    // Large values, so that a server that stores the result of each client's last get exceeds the
+    // limit.
+    let value = format!("{}{client_id}", "x".repeat(1_000));
+    let put = KvCall::Put { key: "k".to_owned(), value: value.clone() };
+    let get = KvCall::Get { key: "k".to_owned() };
+    [
+        (Request { op: Op { client_id, op_id: 1 }, call: put }, KvOutcome::Done {}),
+        (Request { op: Op { client_id, op_id: 2 }, call: get }, KvOutcome::Value { value }),
+    ]
+}
 
 pub(crate) const STATE_BYTES: Function<Lone, (), usize> =
     Function { name: "state bytes", run: |lone, ()| lone.server.bytes() };
