@@ -20,7 +20,12 @@ const OWN_SERVER: &str = "own_core";
 const LIST_HEADER: &str =
     "# The files that students own, lab by lab. The upgrade and the grader read this list.\n\n";
 /// The sections of a chapter that walk students through the functions.
-const GUIDED_SECTIONS: [&str; 2] = ["\n## What is provided\n", "\n## In small steps\n"];
+const PROVIDED_SECTION: &str = "\n## What is provided\n";
+const STEPS_SECTION: &str = "\n## In small steps\n";
+/// The section that keeps what the tests require of every design.
+const REQUIRED_SECTION: &str = "\n## What every design needs\n";
+/// How those paragraphs start: the boxes, and the table of timers with its introduction.
+const REQUIRED_PARAGRAPHS: [&str; 3] = ["> ", "There are three timers.", "| timer |"];
 /// The chapter on designing a core.
 const DESIGN_LINK: &str = "[your own design](design.md)";
 const BOOK_DIR: &str = "labs/book/src/";
@@ -87,9 +92,9 @@ fn convert_handouts(
             let task = between(text, "\n**You write** ", "\n\n")?;
             let text =
                 text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
-            GUIDED_SECTIONS.iter().try_fold(text, |text, heading| {
-                Some(text.replace(between(&text, heading, "\n## ")?, ""))
-            })
+            let text = text.replace(between(&text, STEPS_SECTION, "\n## ")?, "");
+            let provided = between(&text, PROVIDED_SECTION, "\n## ")?;
+            Some(text.replace(provided, &required_section(provided)))
         })?;
     }
     // The chapter's last step is about Raft's read functions.
@@ -124,6 +129,18 @@ fn convert_handouts(
         }
     }
     Ok(())
+}
+
+/// Returns a section with the paragraphs of `provided` that apply to every design, or nothing if
+/// there are none.
+fn required_section(provided: &str) -> String {
+    let mut section = String::new();
+    for paragraph in provided.split("\n\n") {
+        if REQUIRED_PARAGRAPHS.iter().any(|start| paragraph.starts_with(start)) {
+            section += &format!("\n{}\n", paragraph.trim_end());
+        }
+    }
+    if section.is_empty() { section } else { format!("{REQUIRED_SECTION}{section}") }
 }
 
 /// Returns a hints file without the entries that mention any of these functions.

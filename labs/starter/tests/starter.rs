@@ -422,6 +422,26 @@ fn the_open_style_has_only_the_interface() {
     assert!(error.starts_with("cannot include a solution to lab2a in the open style"), "{error}");
 }
 
+/// The tests require these of every design.
+#[test]
+fn the_open_style_keeps_the_boxes_and_the_timers() {
+    let root = course_root();
+    let open = Handout { style: Style::Open, ..Handout::default() };
+    let files = generate(root, &open).expect("the open style finds what it replaces");
+    let chapters = ["2a", "2b", "2c", "2d"].map(|part| format!("labs/book/src/lab{part}.md"));
+    let guided_chapters = files::read(root, chapters.clone()).expect("the chapters exist");
+    let mut boxes = 0;
+    for path in &chapters {
+        let chapter = text(&files, path);
+        boxes += chapter.matches("> **Beyond Figure").count();
+        for line in text(&guided_chapters, path).lines().filter(|line| line.starts_with(['>', '|']))
+        {
+            assert!(chapter.contains(line), "{path} lacks: {line}");
+        }
+    }
+    assert!(boxes >= 8, "{boxes} boxes");
+}
+
 /// The workflow tests the parts that `cargo labs progress --implemented` prints, so a first push
 /// must have none.
 #[test]
