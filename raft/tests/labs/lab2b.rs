@@ -545,6 +545,7 @@ fn rpc_counts(seed: u64) -> Run {
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.sleep_ms(300).await;
+
         let before = cluster.append_counts();
         for n in 1..=10 {
             cluster.propose(leader, format!("c{n}").as_bytes()).await;
@@ -567,6 +568,7 @@ fn rpc_counts(seed: u64) -> Run {
             MAX_APPENDS,
             "empty AppendEntries messages (excluding heartbeats) for ten concurrent commands",
         )?;
+
         let before = cluster.sim.counters().rpcs;
         cluster.sleep_ms(1_000).await;
         check_message_count(

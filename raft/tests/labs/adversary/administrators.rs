@@ -168,6 +168,7 @@ impl Administrators {
         let successor = to.map_or("any other voter".to_owned(), |to| to.to_string());
         let request = format!("to transfer leadership to {successor}");
         let open_transfers = self.open_transfers.clone();
+
         let task = async move {
             let term = raft.state().term;
             let members = raft.members();

@@ -47,6 +47,7 @@ impl World {
             Req::Install(args) => server.chunks.push(args.clone()),
             _ => {}
         }
+
         let votes_for = matches!(req, Req::Vote(_)).then_some(from);
         let event = Event::Send {
             kind: req.kind(),
