@@ -534,12 +534,18 @@ const RPC_COUNTS: Scenario = Scenario {
     run: rpc_counts,
 };
 
+/// The limit on messages with entries, and on those with only a commit index. A leader that
+/// pipelines sends one of each per command and follower, which makes 22. It may have to send each
+/// again, because a message that overtakes another is rejected.
+const MAX_APPENDS: u64 = 50;
+
 fn rpc_counts(seed: u64) -> Run {
     simulate(seed, Setup::new(RPC_COUNTS.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.sleep_ms(300).await;
+
         let before = cluster.append_counts();
         for n in 1..=10 {
             cluster.propose(leader, format!("c{n}").as_bytes()).await;
@@ -552,16 +558,17 @@ fn rpc_counts(seed: u64) -> Run {
             &cluster,
             leader,
             appends_with_commands,
-            30,
+            MAX_APPENDS,
             "non-empty AppendEntries messages for ten concurrent commands",
         )?;
         check_message_count(
             &cluster,
             leader,
             empty_appends,
-            24,
+            MAX_APPENDS,
             "empty AppendEntries messages (excluding heartbeats) for ten concurrent commands",
         )?;
+
         let before = cluster.sim.counters().rpcs;
         cluster.sleep_ms(1_000).await;
         check_message_count(
