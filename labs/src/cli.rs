@@ -122,6 +122,9 @@ pub enum Command {
                       cargo labs upgrade https://git.example.org/course/starter.git\n  \
                       cargo labs upgrade ../new-starter --take lab2a")]
     Upgrade(UpgradeArguments),
+    /// Add the secret tests that your instructor has published, to replay their failures.
+    #[command(after_help = "Example:\n  cargo labs add-tests secret-tests.json")]
+    AddTests(AddTestsArguments),
     /// Create the repository that students start from: this workspace, with stubs in place of the
     /// solution.
     #[command(
@@ -149,7 +152,7 @@ pub struct ProgressArguments {
 /// Arguments of `submit`.
 #[derive(Debug, Args)]
 pub struct SubmitArguments {
-    /// The labs or parts to test [default: labs 1 to 3, and any others that you have started].
+    /// The labs or parts to test [default: the graded ones, and any others that you have started].
     #[arg(value_name = "PART")]
     pub parts: Vec<String>,
     /// Number of random seeds to test in addition to the usual ones.
@@ -432,6 +435,14 @@ pub struct UpgradeArguments {
     /// Replace your files for this part with the released solution; can be repeated.
     #[arg(long, value_name = "PART")]
     pub take: Vec<String>,
+}
+
+/// Arguments of `add-tests`.
+#[derive(Debug, Args)]
+pub struct AddTestsArguments {
+    /// The file from your instructor.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
 }
 
 fn parse_level(text: &str) -> anyhow::Result<u8> {

@@ -13,7 +13,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Learn how Raft works", &["step", "quiz", "hunt", "demo", "explore"]),
     ("Build your own protocol", &["new"]),
     ("Test real servers", &["chaos"]),
-    ("Set up and upgrade", &["doctor", "upgrade"]),
+    ("Set up and upgrade", &["doctor", "upgrade", "add-tests"]),
     ("For instructors", &["starter", "soak"]),
 ];
 
@@ -35,7 +35,11 @@ pub fn command() -> Command {
 
 fn groups(command: &Command) -> String {
     let mut out = String::new();
+    let has_store = raftlab_cargo::has_store(raftlab_cargo::workspace_root());
     for (title, names) in GROUPS {
+        if names == ["chaos"] && !has_store {
+            continue;
+        }
         if !out.is_empty() {
             out.push('\n');
         }

@@ -5,6 +5,7 @@
 //!
 //! This crate never judges runs and knows nothing about individual scenarios.
 
+pub mod add_tests;
 pub mod cargo;
 pub mod cli;
 pub mod demo;
@@ -36,6 +37,7 @@ pub mod step;
 pub mod student_files;
 pub mod submit;
 pub mod suggest;
+pub mod syllabus;
 pub mod table;
 pub mod targets;
 pub mod upgrade;

@@ -2,8 +2,8 @@
 
 use labs::cli::Command;
 use labs::many_seeds::{soak, stress};
+use labs::{add_tests, help, hint, new, progress, submit, watch};
 use labs::{demo, doctor, error, explore, play, replay, run, shrink, starter, step, upgrade};
-use labs::{help, hint, new, progress, submit, watch};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -29,6 +29,7 @@ fn main() -> ExitCode {
         Command::New(arguments) => new::main(&arguments),
         Command::Doctor(arguments) => doctor::main(&arguments),
         Command::Upgrade(arguments) => upgrade::main(&arguments),
+        Command::AddTests(arguments) => add_tests::main(&arguments),
         Command::Starter(arguments) => starter::main("starter", &arguments),
         Command::CheckStarter(arguments) => starter::main("check-starter", &arguments),
     };

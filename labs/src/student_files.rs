@@ -23,9 +23,9 @@ pub struct StudentFiles {
     /// The parts, in course order.
     #[serde(rename = "part")]
     pub parts: Vec<Part>,
-    /// The parts that a newer starter will add. Their stubs already exist, because the kit calls
-    /// them, but their scenarios do not, and their files belong to the kit. Empty in the
-    /// instructors' repository.
+    /// The parts that a newer starter will add, or that the course leaves out. Their stubs exist,
+    /// because the kit calls them, but their scenarios do not, and their files belong to the kit.
+    /// Empty in the instructors' repository.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<Part>,
 }

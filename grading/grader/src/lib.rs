@@ -21,7 +21,6 @@ mod say;
 
 pub mod cli;
 pub mod commands;
-mod dates;
 pub mod delivery;
 mod disk;
 pub mod exam;
@@ -35,3 +34,5 @@ mod planted_bugs;
 pub mod runner;
 pub mod sandbox;
 pub mod selftest;
+
+use starter::course::dates;

@@ -12,16 +12,12 @@ use std::path::{Path, PathBuf};
 use unicase::UniCase;
 use unicode_normalization::UnicodeNormalization;
 
+pub(crate) use starter::course::fuzzy_key;
+
 /// Returns the normalized form in which names are compared.
 pub(crate) fn normalize(name: &str) -> String {
     let decomposed: String = name.trim().nfd().collect();
     UniCase::unicode(decomposed).to_folded_case().nfc().collect()
-}
-
-/// Returns the letters and digits of a string, transliterated to ASCII. Strings with the same
-/// result are similar, but not necessarily equal.
-pub(crate) fn fuzzy_key(text: &str) -> String {
-    deunicode::deunicode(text).to_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
 /// Finds a file in a folder, ignoring case: `class.csv` may be stored as `CLASS.CSV`.

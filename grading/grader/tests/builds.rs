@@ -53,8 +53,16 @@ fn course() -> (TempDir, Kit) {
     let parts = format!("[[part]]\nlab = 'lab2a'\nfiles = ['{ELECTION}']");
     let student_files = StudentFiles::parse(&parts).expect("the list is valid");
     let version = "k".to_owned();
-    let kit =
-        Kit { root, starter, cores: Files::new(), student_files, reference: Files::new(), version };
+    let kit = Kit {
+        root,
+        course: None,
+        secret_tests: Vec::new(),
+        starter,
+        cores: Files::new(),
+        student_files,
+        reference: Files::new(),
+        version,
+    };
     (home, kit)
 }
 

@@ -193,7 +193,7 @@ testkit:
 raftlab-table:
 labrpc-tests:
 scenario-fixtures: labrpc-sim scenario tracecheck-schema
-starter: labs mutants scenario
+starter: labs mutants scenario tracecheck
 grader: labs mutants scenario starter tracecheck labrpc raftlab-table
 grading: labs scenario starter tracecheck mutants raftlab-table
 ";
@@ -445,6 +445,10 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
     assert_no_problems(problems);
 }
 
+/// What builds, instructors and starters add.
+const CREATED_PATHS: [&str; 4] =
+    ["target/", starter::course::PATH, starter::course::secret::DIR, labs::syllabus::PATH];
+
 #[test]
 fn documents_refer_to_existing_files_and_aliases() {
     let config = fs::read_to_string(root().join(".cargo/config.toml"))
@@ -465,7 +469,7 @@ fn documents_refer_to_existing_files_and_aliases() {
             for word in line.split('`').skip(1).step_by(2) {
                 let is_path = word.contains('/') && !word.contains([' ', '<', '*', '…', ':', '$']);
                 if is_path
-                    && !word.starts_with("target/")
+                    && !CREATED_PATHS.iter().any(|path| word.starts_with(path))
                     && !line.starts_with("New file ")
                     && !root().join(word).exists()
                 {

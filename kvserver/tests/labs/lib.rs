@@ -18,6 +18,7 @@ mod lone;
 mod programs;
 mod repeats;
 mod rows;
+mod secret;
 pub mod setup;
 mod workload;
 
@@ -37,6 +38,7 @@ fn scenarios() -> Vec<scenario::Scenario> {
         lab3b::scenarios(),
         lab5::scenarios(),
         lab6::scenarios(),
+        secret::scenarios(),
     ]
     .concat()
 }

@@ -24,6 +24,10 @@ fn main() -> ExitCode {
     // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow
     // down every student's first build.
     let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
+    if is_chaos && !raftlab_cargo::has_store(raftlab_cargo::workspace_root()) {
+        eprintln!("error: cannot run chaos: your course does not include the real servers");
+        return ExitCode::from(2);
+    }
     let is_quiz = package == "labs" && arguments.next_if(|first| first == "quiz").is_some();
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
     let is_hunt = package == "labs" && arguments.next_if(|first| first == "hunt").is_some();

@@ -64,6 +64,15 @@ impl StudentFiles {
         required
     }
 
+    /// Returns the earlier parts that must be complete for this part's tests to pass.
+    pub fn prerequisites(&self, lab: &str) -> Vec<&str> {
+        let required = self.required_files(lab);
+        let earlier = self.parts.iter().take_while(|part| part.lab != lab);
+        let needed =
+            earlier.filter(|part| files_of_part(part).all(|file| required.contains(&file)));
+        needed.map(|part| part.lab.as_str()).collect()
+    }
+
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no
     /// other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {

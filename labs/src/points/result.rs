@@ -3,6 +3,7 @@
 use super::DEDUCTION;
 use scenario::line::{Cause, CauseKind, Listed, RunLine, RunVerdict};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The start of the reason of a test that stopped at a stub.
@@ -165,6 +166,20 @@ impl TestResult {
             result.status = Status::NotGraded;
         }
         TestResult { seed: Some(line.seed), report: line.report.clone(), ..result }
+    }
+
+    /// Replaces the default points and deduction with a course's, which are listed by test. A test
+    /// that has points there and no deduction deducts nothing.
+    pub fn set_points(
+        &mut self,
+        points: &BTreeMap<String, f64>,
+        deductions: &BTreeMap<String, f64>,
+    ) {
+        let Some(points) = points.get(&self.test) else { return };
+        self.worth = *points;
+        if self.deduction > 0.0 {
+            self.deduction = deductions.get(&self.test).copied().unwrap_or(0.0);
+        }
     }
 
     /// Returns the points that this result adds to its part; negative for a deduction.

@@ -10,6 +10,7 @@ use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
 use crate::points::{self, Status, TestResult};
 use crate::student_files::{self, Part, StudentFiles};
+use crate::syllabus::Syllabus;
 use crate::targets::Workspace;
 use scenario::last_result::{ExplainedResult, built_ms};
 use scenario::line::{Cause, CauseKind, Listed};
@@ -21,6 +22,8 @@ use std::path::Path;
 pub struct Course {
     /// The parts, in order.
     pub parts: Vec<PartProgress>,
+    /// The course's points and deadlines.
+    pub syllabus: Syllabus,
 }
 
 /// Progress through one part.
@@ -199,21 +202,23 @@ impl Course {
     pub fn load(workspace: &Workspace) -> Result<Course, CliError> {
         let root = &workspace.root;
         let list = StudentFiles::load(root)?;
+        let syllabus = Syllabus::load(root)?;
         let last = ExplainedResult::load_all(&workspace.results_directory());
         let scenarios = scenarios(workspace);
         let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
             .unwrap_or_default();
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
-            let progress = PartProgress {
+            let mut progress = PartProgress {
                 lab: part.lab.clone(),
                 is_provided: provided.lines().any(|line| line.trim() == part.lab),
                 functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
             };
+            progress.tests.retain(|test| !syllabus.dropped.contains(&test.name));
             Ok(progress.without_impossible_results().without_blocked_tests())
         });
-        Ok(Course { parts: parts.collect::<Result<_, CliError>>()? })
+        Ok(Course { parts: parts.collect::<Result<_, CliError>>()?, syllabus })
     }
 
     /// Returns the part that the student is working on: a started part with work remaining. Failing

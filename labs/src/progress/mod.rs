@@ -53,6 +53,10 @@ pub fn render(course: &Course) -> String {
     if let Some(part) = course.current() {
         out.push_str(&format!("\nYou are working on {}:\n\n", part.lab));
         describe_part(&mut out, part);
+        let notes = course.syllabus.notes(&part.lab);
+        if !notes.is_empty() {
+            out.push_str(&format!("\n{}\n", paragraph(&notes.join(" "), "", "")));
+        }
     }
     out.push_str(&format!("\n{}", describe_next(&course.next())));
     out
@@ -61,10 +65,13 @@ pub fn render(course: &Course) -> String {
 fn table(course: &Course) -> String {
     let mut rows =
         vec![["part", "functions written", "tests passed", "points", ""].map(str::to_owned)];
-    let results: Vec<_> = course.parts.iter().map(PartProgress::results).collect();
+    let mut results: Vec<_> = course.parts.iter().map(PartProgress::results).collect();
+    for results in results.iter_mut().flatten() {
+        course.syllabus.apply(results);
+    }
     let known = course.parts.iter().zip(&results);
-    let scored =
-        points::score(known.filter_map(|(part, results)| Some((&*part.lab, results.as_deref()?))));
+    let known = known.filter_map(|(part, results)| Some((&*part.lab, results.as_deref()?)));
+    let scored = course.syllabus.score(known);
 
     for part in &course.parts {
         let implemented_count = part.functions.len() - part.stubs().count();

@@ -16,10 +16,10 @@ use crate::cli::SubmitArguments;
 use crate::error::CliError;
 use crate::graded;
 use crate::layout::paragraph;
+use crate::syllabus::Syllabus;
 use crate::targets::{self, Workspace};
 use anyhow::Context;
 use labrpc::atomic;
-use scenario::last_result::SEEDS;
 use starter_tree::StarterTree;
 use std::hash::{BuildHasher, RandomState};
 use std::process::ExitCode;
@@ -32,7 +32,8 @@ const ARCHIVE: &str = "submission.zip";
 pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let tree = StarterTree::read(&workspace.root).map_err(CliError::usage)?;
-    let parts = select_parts(&tree, &arguments.parts)?;
+    let syllabus = Syllabus::load(&workspace.root).map_err(CliError::usage)?;
+    let parts = select_parts(&tree, &syllabus, &arguments.parts)?;
 
     // First, so that a student can hand in on time even if the tests cannot run.
     let default_path = || targets::directory(&workspace.root).join(ARCHIVE);
@@ -42,10 +43,10 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     });
     result.with_context(|| format!("cannot write {}", path.display())).map_err(CliError::usage)?;
 
-    let first_fresh = SEEDS + RandomState::new().hash_one(()) % 1_000_000;
+    let first_fresh = syllabus.seed_count() + RandomState::new().hash_one(()) % 1_000_000;
     let fresh = first_fresh..first_fresh.saturating_add(arguments.fresh_seeds);
     let outcome = build::build(&workspace, &tree, &parts)
-        .and_then(|built| runs::run(&built, &tree.list, &parts, fresh));
+        .and_then(|built| runs::run(&built, &tree.list, &syllabus, &parts, fresh));
     if let Ok(results) = &outcome {
         println!("{}", report::render(results));
     }
@@ -58,17 +59,24 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     }
     let shown = path.strip_prefix(&workspace.root).unwrap_or(&path).display();
     println!("Wrote {shown} with the graded files of all parts.");
-    println!("Nothing was uploaded: your instructor says where to hand it in.");
+    match &syllabus.hand_in {
+        Some(sentence) => println!("Nothing was uploaded. {sentence}"),
+        None => println!("Nothing was uploaded: your instructor says where to hand it in."),
+    }
     Ok(ExitCode::from(u8::from(!outcome?.has_full_points())))
 }
 
 /// Returns the parts to test. By default, these are the grader's, and the optional ones that the
 /// student has started.
-fn select_parts(tree: &StarterTree, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+fn select_parts(
+    tree: &StarterTree,
+    syllabus: &Syllabus,
+    prefixes: &[String],
+) -> Result<Vec<String>, CliError> {
     let mut parts = tree.list.select_parts(prefixes)?;
     for part in tree.list.parts.iter().filter(|_| prefixes.is_empty()) {
         let is_started = part.files.iter().any(|path| tree.is_changed(path));
-        if is_started && !parts.contains(&part.lab) {
+        if (is_started || syllabus.parts.contains(&part.lab)) && !parts.contains(&part.lab) {
             parts.push(part.lab.clone());
         }
     }

@@ -5,7 +5,6 @@ use crate::layout::paragraph;
 use crate::points::{ScoredPart, Status, TestResult, lab};
 use crate::progress::describe_points;
 use raftlab_table::{LEFT, RIGHT};
-use scenario::last_result::SEEDS;
 use std::collections::BTreeSet;
 
 /// Renders the first problem of each part, then the table and its explanations.
@@ -32,10 +31,18 @@ pub(super) fn render(results: &Results) -> String {
             seeds.end - 1
         ),
     };
+    let syllabus = &results.syllabus;
+    let rules =
+        if syllabus.parts.is_empty() { "the default rubric" } else { "your course's rules" };
     notes.push(format!(
-        "These are the points under the default rubric, with seeds 0 to {}.{fresh}",
-        SEEDS - 1
+        "These are the points under {rules}, with seeds 0 to {}.{fresh}",
+        syllabus.seed_count().saturating_sub(1)
     ));
+    let course_notes: Vec<String> =
+        usual.iter().flat_map(|part| syllabus.notes(part.name)).collect();
+    if !course_notes.is_empty() {
+        notes.push(course_notes.join(" "));
+    }
     blocks.extend(notes.iter().map(|note| paragraph(note, "", "") + "\n"));
     blocks.join("\n")
 }

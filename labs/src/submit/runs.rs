@@ -2,12 +2,12 @@
 
 use super::build::Built;
 use crate::error::CliError;
-use crate::points::{self, ScoredPart, Status, Test, TestResult};
+use crate::points::{ScoredPart, Status, Test, TestResult};
 use crate::run::default_jobs;
 use crate::student_files::StudentFiles;
+use crate::syllabus::Syllabus;
 use crate::targets::{Binary, Request, Seeds, Termination, Traces};
 use indicatif::ProgressBar;
-use scenario::last_result::SEEDS;
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,13 +25,14 @@ pub(super) struct Results {
     /// The results of the usual and the fresh seeds together.
     all: ResultsByPart,
     pub(super) fresh_seeds: Range<u64>,
+    pub(super) syllabus: Syllabus,
 }
 
 impl Results {
     /// Returns the scores with the usual seeds, and with the fresh ones in addition.
     pub(super) fn scores(&self) -> [Vec<ScoredPart<'_>>; 2] {
         [&self.usual, &self.all].map(|parts| {
-            points::score(parts.iter().map(|(name, results)| (name.as_str(), &results[..])))
+            self.syllabus.score(parts.iter().map(|(name, results)| (name.as_str(), &results[..])))
         })
     }
 
@@ -45,12 +46,14 @@ impl Results {
 pub(super) fn run(
     built: &Built,
     list: &StudentFiles,
+    syllabus: &Syllabus,
     parts: &[String],
     fresh_seeds: Range<u64>,
 ) -> Result<Results, CliError> {
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let mut results = Results { usual: Vec::new(), all: Vec::new(), fresh_seeds };
+    let mut results =
+        Results { usual: Vec::new(), all: Vec::new(), fresh_seeds, syllabus: syllabus.clone() };
     for part in parts {
         spinner.set_message(format!("testing {part}"));
         let (mut usual, mut all) = (Vec::new(), Vec::new());
@@ -60,7 +63,7 @@ pub(super) fn run(
             let blocked = tests.iter().map(|test| blocked_result(built, list, &Test::from(*test)));
             let first = match blocked.collect() {
                 Some(blocked) => blocked,
-                None => run_tests(&suite.binary, &tests, 0..SEEDS)?,
+                None => run_tests(&suite.binary, &tests, 0..syllabus.seed_count())?,
             };
 
             let passed = tests.iter().zip(&first).filter(|(_, last)| last.status == Status::Passed);
@@ -73,6 +76,8 @@ pub(super) fn run(
             all.extend(first.iter().map(latest));
             usual.extend(first);
         }
+        syllabus.apply(&mut usual);
+        syllabus.apply(&mut all);
         results.usual.push((part.clone(), usual));
         results.all.push((part.clone(), all));
     }

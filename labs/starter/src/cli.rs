@@ -20,7 +20,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create the repository that students start from: this workspace, with stubs instead of the
-    /// solution.
+    /// solution. If labs/course.toml exists, it sets the parts, points and deadlines.
     #[command(after_help = "Examples:\n  cargo labs starter --out ../starter\n  \
                       cargo labs starter --out ../starter --through lab2b --solved lab1 --vendor\n  \
                       cargo labs starter --out ../starter --style open")]
@@ -42,9 +42,10 @@ pub struct StarterArguments {
     /// Include the solutions to all parts up to this one, such as lab2a.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
-    /// How much of the Raft core to provide: function stubs, or only the interface.
-    #[arg(long, value_enum, default_value_t)]
-    pub style: Style,
+    /// How much of the Raft core to provide: function stubs, or only the interface [default: as in
+    /// labs/course.toml, or guided].
+    #[arg(long, value_enum)]
+    pub style: Option<Style>,
     /// Include all dependencies, so that students can build offline.
     #[arg(long)]
     pub vendor: bool,

@@ -9,6 +9,8 @@
 pub mod added;
 pub mod check;
 pub mod cli;
+pub mod course;
+mod handouts;
 mod manifests;
 pub mod open;
 pub mod publish;
@@ -18,6 +20,7 @@ mod vendor;
 
 use anyhow::{anyhow, bail};
 use clap::ValueEnum;
+use course::Course;
 use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
 use mutants::regions::{self, Region};
@@ -52,6 +55,8 @@ pub enum Style {
 /// What an instructor gives to students.
 #[derive(Clone, Copy, Debug)]
 pub struct Handout<'a> {
+    /// The course; `None` for the whole kit with its default points.
+    pub course: Option<&'a Course>,
     /// The last part to include; `None` for all parts.
     pub through: Option<&'a str>,
     /// The last part whose solution is included (along with all earlier solutions); `None` for no
@@ -72,6 +77,7 @@ impl Default for Handout<'_> {
     /// Includes every part, and no solution.
     fn default() -> Self {
         Handout {
+            course: None,
             through: None,
             solved: None,
             style: Style::default(),
@@ -82,50 +88,97 @@ impl Default for Handout<'_> {
     }
 }
 
+impl Handout<'_> {
+    /// Returns the names of the included parts, and how many of them come with their solution.
+    ///
+    /// # Errors
+    /// Returns an error if a part does not exist, or cannot be included with its solution.
+    pub fn parts(&self, list: &StudentFiles) -> anyhow::Result<(Vec<String>, usize)> {
+        let mut list = list.clone();
+        if let Some(course) = self.course {
+            list.parts.retain(|part| course.parts.contains(&part.lab));
+        }
+        let count_up_to =
+            |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
+        let released_count = count_up_to(self.through)?.unwrap_or(list.parts.len());
+        let solved = count_up_to(self.solved)?.unwrap_or(0);
+
+        if solved > released_count
+            && let (Some(last), Some(lab)) = (self.through, self.solved)
+        {
+            bail!(
+                "cannot include the solution to {lab}, because only the parts up to {last} are \
+                 included"
+            );
+        }
+        let is_core =
+            |part: &&Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
+        if self.style == Style::Open
+            && let Some(part) = list.parts[..solved].iter().find(is_core)
+        {
+            bail!(
+                "cannot include a solution to {} in the open style, where students design the Raft \
+                 core themselves; create a guided starter for students who need one",
+                part.lab
+            );
+        }
+        Ok((list.parts.into_iter().take(released_count).map(|part| part.lab).collect(), solved))
+    }
+}
+
 /// Creates the starter for the workspace at `root`.
 ///
 /// # Errors
 /// Returns an error if a part does not exist, or if markers or lists are invalid.
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
-    let count_up_to =
-        |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
-    let released_count = count_up_to(handout.through)?.unwrap_or(list.parts.len());
-    let solved = count_up_to(handout.solved)?.unwrap_or(0);
-    if let (true, Some(last), Some(lab)) =
-        (solved > released_count, handout.through, handout.solved)
-    {
-        bail!(
-            "cannot include the solution to {lab}, because only the parts up to {last} are included"
-        );
+    let (released, solved_count) = handout.parts(&list)?;
+    let kit = labs::kit_files::read(root)?;
+    let has_store = handout.course.is_none_or(|course| course.has_store);
+
+    let mut files = selection::select(&kit, has_store);
+    insert_stubs(&mut files, &kit, &list, &released[..solved_count], handout)?;
+    if handout.style == Style::Open {
+        list = open::convert(&mut files)?;
     }
-    let is_solved_core =
-        |part: &Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
-    if let (Style::Open, Some(part)) =
-        (handout.style, list.parts[..solved].iter().find(|part| is_solved_core(part)))
-    {
-        bail!(
-            "cannot include a solution to {} in the open style, where students design the Raft \
-             core themselves; create a guided starter for students who need one",
-            part.lab
-        );
+
+    let (included, withheld): (Vec<Part>, Vec<Part>) =
+        list.parts.iter().cloned().partition(|part| released.contains(&part.lab));
+    unreleased::withhold_tests(&mut files, &withheld)?;
+    if !has_store {
+        unreleased::withhold_process_tests(&mut files);
     }
-    let course = labs::kit_files::read(root)?;
+    manifests::trim(&mut files, &kit)?;
+
+    added::add(&mut files, &included, solved_count, handout.assistants);
+    handouts::adapt(&mut files, &list, handout.course)?;
+    selection::remove_dead_links(&mut files, &kit);
+    Ok(files)
+}
+
+/// Replaces the solution with stubs, except in the `solved` parts.
+fn insert_stubs(
+    files: &mut Files,
+    kit: &Files,
+    list: &StudentFiles,
+    solved: &[String],
+    handout: &Handout<'_>,
+) -> anyhow::Result<()> {
     let regions =
-        regions_by_file(&course, &list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
-    let mut files = selection::select(&course);
+        regions_by_file(kit, list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
     // The root file of each crate that contains student code, and whether the crate has stubs.
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
     for (path, regions) in &regions {
-        let text = String::from_utf8_lossy(&course[path]);
-        let is_unsolved =
-            |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
-        let unsolved_regions: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
+        let text = String::from_utf8_lossy(&kit[path]);
+        let unsolved_regions: Vec<&Region> =
+            regions.iter().filter(|region| !solved.contains(&region.lab)).collect();
         let has_stubs = !unsolved_regions.is_empty();
         if has_stubs {
             let mut text = regions::replace_bodies(&text, unsolved_regions, handout.new_body);
-            for part in list.parts[solved..].iter().filter(|_| !handout.keeps_fields) {
-                text = without_fields(&text, &part.lab);
+            for part in &list.parts {
+                if !handout.keeps_fields && !solved.contains(&part.lab) {
+                    text = without_fields(&text, &part.lab);
+                }
             }
             files.insert(path.clone(), insert_below_docs(&text, ALLOW_IN_FILE).into_bytes());
         }
@@ -133,6 +186,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
             *crates.entry(format!("{package}/src/lib.rs")).or_default() |= has_stubs;
         }
     }
+
     for (root, has_stubs) in crates {
         if let Some(text) = files.get_mut(&root) {
             let allow = if has_stubs { ALLOW_IN_CRATE } else { "" };
@@ -140,14 +194,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
             *text = insert_below_docs(&String::from_utf8_lossy(text), &lines).into_bytes();
         }
     }
-    if handout.style == Style::Open {
-        list = open::convert(&mut files)?;
-    }
-    unreleased::withhold_tests(&mut files, &list.parts[released_count..])?;
-    manifests::trim(&mut files, &course)?;
-    added::add(&mut files, &list.parts[..released_count], solved, handout.assistants);
-    selection::remove_dead_links(&mut files, &course);
-    Ok(files)
+    Ok(())
 }
 
 /// Returns a message for every invalid marker in the workspace at `root`.

@@ -4,6 +4,7 @@
 //! Invariant: the same sources and options produce identical bytes, including the commit hash.
 
 use crate::cli::StarterArguments;
+use crate::course::{self, Course};
 use crate::{Handout, generate, vendor};
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -24,15 +25,18 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     reject_nonempty(out)?;
     let workspace = Workspace::current()?;
     reject_inside_course(&workspace.root, out)?;
+    let course = Course::load(&workspace.root).map_err(CliError::usage)?;
     let handout = Handout {
+        course: course.as_ref(),
         through: arguments.through.as_deref(),
         solved: arguments.solved.as_deref(),
-        style: arguments.style,
+        style: arguments.style.or(course.as_ref().map(|course| course.style)).unwrap_or_default(),
         assistants: arguments.assistants,
         ..Handout::default()
     };
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
-    let solved = solved_parts(&workspace.root, &handout).map_err(CliError::usage)?;
+    let (mut solved, solved_count) = handout.parts(&StudentFiles::load(&workspace.root)?)?;
+    solved.truncate(solved_count);
     let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
         .map_err(|error| {
             CliError::failed(format!(
@@ -42,6 +46,9 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
         })?;
     if let Some(message) = labs::kit_files::describe_left_out(&workspace.root)? {
         println!("{message}\n");
+    }
+    for note in notes(&workspace.root, course.as_ref()) {
+        println!("note: {note}\n");
     }
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
@@ -92,12 +99,31 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
     )))
 }
 
-/// Returns the names of the parts whose solution is included.
-fn solved_parts(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Vec<String>> {
-    let Some(last) = handout.solved else { return Ok(Vec::new()) };
-    let list = StudentFiles::load(root)?;
-    let count = list.position(last)? + 1;
-    Ok(list.parts.into_iter().take(count).map(|part| part.lab).collect())
+/// Returns notes about the course file, and about files with rules that the starter does not show.
+fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
+    let mut notes = course.map(|course| course.rubric.notes.clone()).unwrap_or_default();
+    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut paths = Vec::new();
+    for entry in entries(root) {
+        paths.push(entry.path());
+        paths.extend(entries(&entry.path()).map(|entry| entry.path()));
+    }
+    paths.sort();
+
+    for path in paths.iter().filter_map(|path| path.strip_prefix(root).ok()) {
+        let name = path.file_name().unwrap_or_default().to_ascii_lowercase();
+        if name == "rubric.toml" {
+            notes.push(format!(
+                "the starter does not apply {}. For students to see its points and deadlines, move \
+                 them to {}",
+                path.display(),
+                course::PATH
+            ));
+        } else if name == "course.toml" && course.is_none() {
+            notes.push(format!("{} is not read. Move it to {}", path.display(), course::PATH));
+        }
+    }
+    notes
 }
 
 /// Writes the files, their record and, if requested, the dependencies; then commits everything.

@@ -4,10 +4,13 @@
 //! tree, as does everything that only kit developers need: the kit's own tests, examples and
 //! benchmarks, this package, and their documentation.
 
+use crate::course;
 use labs::files::Files;
 
 /// Folders and files that stay in the course's own tree.
-const COURSE_ONLY_PATHS: [&str; 11] = [
+const COURSE_ONLY_PATHS: [&str; 13] = [
+    course::PATH,
+    course::secret::DIR,
     "grading/",
     "kvserver/lesson/",
     "kvserver/operator/",
@@ -22,6 +25,23 @@ const COURSE_ONLY_PATHS: [&str; 11] = [
 ];
 /// The packages among the kit's own tests that students run, as `cargo labs chaos`.
 const CHAOS_DIRS: [&str; 2] = ["kvserver/tests/chaos/", "kvserver/tests/workload/"];
+/// The production store, with its programs, tests and pages. A course can leave it out.
+const STORE_PATHS: [&str; 14] = [
+    "kvclient/cluster/",
+    "kvclient/kv/",
+    "kvclient/load/",
+    "kvclient/store/",
+    "kvserver/README.md",
+    "kvserver/http/",
+    "kvserver/manual/",
+    "kvserver/metrics/",
+    "kvserver/node/",
+    "kvserver/program/",
+    CHAOS_DIRS[0],
+    CHAOS_DIRS[1],
+    "COMPATIBILITY.md",
+    "SECURITY.md",
+];
 /// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
@@ -30,16 +50,21 @@ const REPLACEMENTS: [(&str, &str); 3] =
     [("\npub(crate) mod kit;\n", ""), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
 
 /// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
-pub(crate) fn select(course: &Files) -> Files {
+pub(crate) fn select(course: &Files, has_store: bool) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
     let is_selected = |path: &str| {
+        if !has_store && STORE_PATHS.iter().any(|prefix| path.starts_with(prefix)) {
+            return false;
+        }
         if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder))
         {
             return !is_for_developers(relative_path);
         }
         let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));
-        !COURSE_ONLY_PATHS.iter().any(|prefix| path.starts_with(prefix))
+        // Instructors name some of these files themselves, in any letter case.
+        let path = path.to_lowercase();
+        !COURSE_ONLY_PATHS.iter().any(|prefix| path.starts_with(&prefix.to_lowercase()))
             && !relative_paths.any(is_for_developers)
     };
     let selected = course.iter().filter(|(path, _)| is_selected(path)).map(|(path, bytes)| {

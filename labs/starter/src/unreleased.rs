@@ -1,4 +1,4 @@
-//! Parts that are not included yet.
+//! Parts that are not included yet, or that the course leaves out.
 //!
 //! - Choice: their stubs are included, but their tests are not. Until a newer starter adds the
 //!   part, its files belong to the kit.
@@ -9,21 +9,21 @@ use crate::insert_below_docs;
 use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::{self, Part};
-use toml_edit::{ArrayOfTables, DocumentMut, Item};
+use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 
 /// Inserted at the root of a test program that lacks some of its scenarios.
 const REASON: &str =
-    "// Some parts are not included yet. Without their scenarios, parts of the harness are unused.";
+    "// This starter does not include all tests, so parts of the harness are unused.";
 
 /// Inserted above the first of these parts in the list of students' files.
 const LATER_PARTS_NOTE: &str = "
-# A newer starter adds these parts. Until then, their functions are stubs, and their scenarios are missing.
+# This starter does not include these parts. Their functions are stubs, and their scenarios are missing.
 ";
 
 /// Replaces the script player of lab 6.
 const NO_SCRIPTS: &str = "
 pub(crate) fn play(_: &str) -> anyhow::Result<scenario::Run> {
-    anyhow::bail!(\"cannot play this script: lab 6 has not been released yet\")
+    anyhow::bail!(\"cannot play this script: this starter does not include lab 6\")
 }
 ";
 
@@ -47,30 +47,41 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
                 continue;
             }
             // A part can have tests in addition to its scenarios, which are removed as well.
-            let mut text =
+            let text =
                 text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
-            if !text.contains(REASON) {
-                let dead_code =
-                    if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
-                let lines =
-                    format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
-                text = insert_below_docs(&text, &lines);
-            }
-            *bytes = text.into_bytes();
+            *bytes = allow_unused(&text).into_bytes();
         }
     }
     remove_unused_scripts(files);
     let list = files
         .get_mut(student_files::PATH)
         .with_context(|| format!("{} does not exist", student_files::PATH))?;
-    *list = with_later_parts(&String::from_utf8_lossy(list), parts.len())?.into_bytes();
+    *list = with_later_parts(&String::from_utf8_lossy(list), parts)?.into_bytes();
     Ok(())
+}
+
+/// Removes the tests that start the production store's servers.
+pub(crate) fn withhold_process_tests(files: &mut Files) {
+    if let Some(bytes) = files.get_mut("kvserver/tests/labs/lib.rs") {
+        let text = String::from_utf8_lossy(bytes);
+        let text = text.replace("lab5::with_process_tests(Vec::new())", "Vec::new()");
+        *bytes = allow_unused(&text).into_bytes();
+    }
+}
+
+/// Returns the root of a test program with its warnings about unused code turned off.
+fn allow_unused(text: &str) -> String {
+    if text.contains(REASON) {
+        return text.to_owned();
+    }
+    let dead_code = if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
+    let lines = format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
+    insert_below_docs(text, &lines)
 }
 
 fn module_without_scenarios(lab: &str) -> String {
     format!(
-        "//! The scenarios of {lab} are not included yet. A newer starter adds them (`cargo labs \
-         upgrade`).\n\n/// Returns no scenarios yet.\npub(crate) fn scenarios() -> \
+        "//! This starter does not include the scenarios of {lab}.\n\npub(crate) fn scenarios() -> \
          Vec<scenario::Scenario> {{\n    Vec::new()\n}}\n"
     )
 }
@@ -87,17 +98,21 @@ fn remove_unused_scripts(files: &mut Files) {
     });
 }
 
-/// Returns the list of students' files with its last `count` parts marked as `later`.
-fn with_later_parts(list: &str, count: usize) -> anyhow::Result<String> {
+/// Returns the list of students' files with these parts marked as `later`.
+fn with_later_parts(list: &str, later: &[Part]) -> anyhow::Result<String> {
     let context = || format!("cannot read {}", student_files::PATH);
     let mut list: DocumentMut = list.parse().with_context(context)?;
     let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut);
     let parts = parts.context("it has no parts").with_context(context)?;
-    let released_count = parts.len().saturating_sub(count);
-    let mut later_parts = ArrayOfTables::new();
-    while let Some(part) = parts.get(released_count).cloned() {
-        parts.remove(released_count);
-        later_parts.push(part);
+    let is_later =
+        |table: &Table| later.iter().any(|part| table["lab"].as_str() == Some(part.lab.as_str()));
+    let mut later_parts: ArrayOfTables =
+        parts.iter().filter(|table| is_later(table)).cloned().collect();
+    parts.retain(|table| !is_later(table));
+
+    // A table is written at its original position, unless it has none.
+    for table in later_parts.iter_mut() {
+        table.set_position(None);
     }
     if let Some(first) = later_parts.get_mut(0) {
         first.decor_mut().set_prefix(LATER_PARTS_NOTE);

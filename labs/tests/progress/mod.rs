@@ -69,7 +69,7 @@ fn edited(mut part: PartProgress) -> PartProgress {
 }
 
 fn next(parts: &[PartProgress]) -> String {
-    match (Course { parts: parts.to_vec() }).next() {
+    match (Course { parts: parts.to_vec(), ..Course::default() }).next() {
         NextTask::Write(_, function) => format!("write {}", function.name),
         NextTask::Fix(_, test) => format!("fix {}", test.name),
         NextTask::Run(part) => format!("run {}", part.lab),
@@ -140,7 +140,7 @@ fn the_progress_report_is_rendered() {
         part("lab1", 7, 7, &[Passed, Passed]),
         edited(part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])),
     ];
-    let report = render(&Course { parts });
+    let report = render(&Course { parts, ..Course::default() });
     let expected = "\
 part    functions written       tests passed        points
 lab1               7 of 7             2 of 2      10 of 10
@@ -167,7 +167,7 @@ Next: write lab2a_f2 for lab2a.
 fn unknown_points_are_reported_as_unknown() {
     let mut unbuilt_part = part("lab1", 0, 1, &[Outcome::Unknown]);
     unbuilt_part.tests[0].points = None;
-    let report = render(&Course { parts: vec![unbuilt_part] });
+    let report = render(&Course { parts: vec![unbuilt_part], ..Course::default() });
     assert!(
         report.contains("lab1               0 of 1             0 of 1       unknown\n"),
         "{report}"
@@ -192,7 +192,10 @@ fn the_points_include_deductions_and_the_cap() {
         with_last_test("lab2c", Unknown, CauseKind::Rule, false),
         with_last_test("lab4a", Failed(0), CauseKind::NotImplemented, false),
     ];
-    let report = render(&Course { parts }).split_whitespace().collect::<Vec<_>>().join(" ");
+    let report = render(&Course { parts, ..Course::default() })
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     for expected in [
         "lab2a 1 of 1 2 of 3 9 of 10",
         "lab2b 1 of 1 2 of 3 5 of 10",

@@ -21,6 +21,7 @@ mod mine;
 mod raw;
 mod record;
 mod script;
+mod secret;
 pub mod setup;
 
 use std::process::ExitCode;
@@ -48,5 +49,5 @@ pub fn main() -> ExitCode {
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
     let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
-    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
+    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios(), secret::scenarios()].concat()
 }

@@ -62,6 +62,11 @@ pub fn is_starter(root: &Path) -> bool {
     !root.join("labs/starter/Cargo.toml").is_file()
 }
 
+/// Returns whether the workspace at `root` has the production store. A course can leave it out.
+pub fn has_store(root: &Path) -> bool {
+    root.join("kvserver/program/Cargo.toml").is_file()
+}
+
 /// Returns the target directory of the workspace at `root`. It may not exist yet.
 ///
 /// # Errors

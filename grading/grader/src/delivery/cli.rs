@@ -90,7 +90,7 @@ pub struct BundleArguments {
     /// Judge labs 1, 3, 5 and 6 outside the students' processes, like labs 2 and 4. This is slower.
     #[arg(long)]
     pub apart: bool,
-    /// The course's grading rules, as in `cargo grade run`.
+    /// A rubric that overrides the rules in labs/course.toml, as in `cargo grade run`.
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
     /// Sandbox for students' programs on the platform [default: the strongest one that works there,

@@ -5,6 +5,7 @@
 //!   have to request them.
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days
 //!   they use.
+//! - Work from after the course's last day earns nothing, and uses no late days.
 
 use crate::grades::member::Member;
 use crate::grades::record::{Points, Student, lab};
@@ -48,15 +49,22 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
     let total = member.budget(rubric)?;
     let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
     for parts in group_by_deadline(member.late.keys(), member, rubric) {
-        let days_late_for = |part: &String| member.days_late(part, rubric);
-        let used =
-            parts.iter().map(|part| days_late_for(part)).max().unwrap_or(0).min(balance.remaining);
-        balance.remaining -= used;
-        balance
-            .used
-            .extend(parts.into_iter().map(|part| (part.clone(), days_late_for(part).min(used))));
+        let usable = rubric.usable_late_days(balance.remaining);
+        let mut most_used = 0;
+        for part in parts {
+            let days = member.days_late(part, rubric);
+            let used = if is_accepted(member, part, days, rubric) { days.min(usable) } else { 0 };
+            balance.used.insert(part.clone(), used);
+            most_used = most_used.max(used);
+        }
+        balance.remaining -= most_used;
     }
     Some(balance)
+}
+
+/// Returns whether a student's work on a part can earn points if it is this many days late.
+pub(crate) fn is_accepted(member: &Member, part: &str, days_late: u64, rubric: &Rubric) -> bool {
+    member.timing.get(part).is_none_or(|timing| rubric.accepts(timing.due, days_late))
 }
 
 /// Returns how many days late a student has been, summed over the deadlines.
@@ -74,12 +82,17 @@ pub(crate) fn penalties(
     student: &Student,
     rubric: &Rubric,
 ) -> BTreeMap<String, f64> {
-    let Some(rule) = rubric.late else { return BTreeMap::new() };
     let free_days = balance(member, rubric).unwrap_or_default().used;
-    let penalty_for = |part: &String| {
-        let days = member.days_late(part, rubric) - free_days.get(part).unwrap_or(&0);
+    let mut penalties = BTreeMap::new();
+    for part in member.late.keys() {
+        let days = member.days_late(part, rubric);
         let Points { points, max, .. } = student.points(part);
-        (part.clone(), points - rule.apply_days(points, max, days))
-    };
-    member.late.keys().map(penalty_for).collect()
+        if !is_accepted(member, part, days, rubric) {
+            penalties.insert(part.clone(), points);
+        } else if let Some(rule) = rubric.late {
+            let days = days - free_days.get(part).unwrap_or(&0);
+            penalties.insert(part.clone(), points - rule.apply_days(points, max, days));
+        }
+    }
+    penalties
 }

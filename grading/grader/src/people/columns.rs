@@ -70,10 +70,7 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
         &["group", "groupname", "team", "teamname", "gruppe", "groups", "gruppen", "teams"],
     ),
     (Field::Role, &["role", "roles", "courserole", "rolle", "rollen"]),
-    (
-        Field::ExtraDays,
-        &["extradays", "extraday", "extensiondays", "extension", "extra", "extratime"],
-    ),
+    (Field::ExtraDays, &["extradays", "extraday", "extensiondays", "extension"]),
 ];
 
 /// The columns of a table.

@@ -66,7 +66,9 @@ pub(super) struct DeadlineColumns {
 }
 
 /// The beginnings of words that show that a column concerns deadlines.
-const KEYWORD_PREFIXES: [&str; 12] = [
+const KEYWORD_PREFIXES: [&str; 14] = [
+    "bonus",
+    "until",
     "exten",
     "extra",
     "deadline",
@@ -87,15 +89,18 @@ const VOCABULARY: [(&str, &[&str]); 8] = [
         &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"],
     ),
     ("extra", &["extra", "additional", "bonus"]),
-    ("date", &["deadline", "due", "until", "date", "frist"]),
+    ("deadline", &["deadline", "due", "frist"]),
     ("day", &["days", "day", "tage"]),
     ("hour", &["hours", "hour", "hrs", "stunden"]),
     ("late", &["late", "grace"]),
-    ("budget", &["budget", "slip", "free", "allowed", "allowance", "total"]),
+    ("budget", &["budget", "slip", "free", "allowed", "allowance"]),
     (
         "",
         &[
             "individual",
+            "until",
+            "total",
+            "date",
             "personal",
             "granted",
             "number",
@@ -144,27 +149,27 @@ fn words(text: &str) -> Option<Vec<&'static str>> {
 /// Returns the lab that a title names, and what the column holds.
 fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     const MAX_TITLE_BYTES: usize = 80;
-    let (scope, texts) =
-        split_scope(&Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?);
+    let key = Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?;
+    let (scope, texts) = split_scope(&key);
     let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?.concat();
     let has_kind = |kind| kinds.contains(&kind);
-    let is_budget = scope.is_empty()
-        && has_kind("day")
-        && (has_kind("budget") || (has_kind("late") && has_budget));
+    // `days late` and `lab2 late days` may just as well say how late a student was.
+    let is_late_days = scope.is_empty() && kinds.windows(2).any(|pair| pair == ["late", "day"]);
+    let is_budget =
+        scope.is_empty() && has_kind("day") && (has_kind("budget") || (is_late_days && has_budget));
+    let is_more = has_kind("extension") || has_kind("extra");
+    // Without a unit or the word `extension`, `extra` may be extra credit, and `date` anything.
+    let is_date = has_kind("deadline")
+        || (has_kind("extension") && ["date", "until"].iter().any(|word| key.contains(word)));
     let meaning = match () {
         () if scope == "lab" => return None,
         () if is_budget && !has_kind("extension") && has_kind("extra") => Meaning::ExtraBudget,
         () if is_budget && !has_kind("extension") => Meaning::Budget,
-        () if has_kind("hour") && (has_kind("extension") || has_kind("extra")) => Meaning::Hours,
-        () if has_kind("extension") && has_kind("day") => Meaning::Days,
-        () if has_kind("date") && !has_kind("late") => Meaning::Date,
+        () if is_more && has_kind("hour") => Meaning::Hours,
+        () if is_more && has_kind("day") => Meaning::Days,
+        () if is_date && !has_kind("late") => Meaning::Date,
         // Without a budget in the rubric, `late days` are days that are not late.
-        () if has_kind("extension")
-            || has_kind("extra")
-            || (has_kind("late") && has_kind("day")) =>
-        {
-            Meaning::Days
-        }
+        () if has_kind("extension") || is_late_days => Meaning::Days,
         () => return None,
     };
     Some((scope, meaning))

@@ -1,13 +1,10 @@
-//! Deadlines, extra days, and the penalty for late submissions.
+//! Deadlines, extra days, and how late a submission is.
 //!
 //! Days are calendar days in the course's time zone.
 
-use anyhow::Context;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
-use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::str::FromStr;
 
 /// How late a submission is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,71 +57,6 @@ impl fmt::Display for Lateness {
             (days, hours, _) => {
                 write!(f, "{} and {} late", pluralize(days, "day"), pluralize(hours, "hour"))
             }
-        }
-    }
-}
-
-/// The penalty for each day or partial day after the deadline: `10% a day` or
-/// `10% a day, at least 50%`.
-///
-/// This is Canvas's late policy: the percentage refers to the possible points, and the penalty
-/// never reduces a grade below the minimum percentage.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct LateRule {
-    /// The penalty for each day or partial day, as a percentage of the possible points.
-    pub percent_per_day: f64,
-    /// The minimum grade after the penalty, as a percentage of the possible points.
-    pub min_percent: f64,
-}
-
-impl LateRule {
-    /// Returns the points after the penalty for this many days.
-    pub fn apply_days(&self, points: f64, max_points: f64, days: u64) -> f64 {
-        let min_points = points.min(max_points * self.min_percent / 100.0);
-        (points - max_points * days as f64 * self.percent_per_day / 100.0).max(min_points)
-    }
-}
-
-impl FromStr for LateRule {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<LateRule> {
-        let parse_percent = |text: &str| {
-            let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
-            (0.0..=100.0).contains(&number).then_some(number)
-        };
-        let parse = || {
-            let lower = text.to_lowercase();
-            let (percent_per_day, min_percent) =
-                lower.split_once(',').unwrap_or((&lower, "at least 0%"));
-            let percent_per_day = ["a day", "per day", "/day", "/ day"]
-                .iter()
-                .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;
-            Some(LateRule {
-                percent_per_day: parse_percent(percent_per_day)?,
-                min_percent: parse_percent(min_percent.trim().strip_prefix("at least")?)?,
-            })
-        };
-        parse().with_context(|| {
-            format!("invalid late rule `{text}`; expected `10% a day` or `10% a day, at least 50%`")
-        })
-    }
-}
-
-impl TryFrom<String> for LateRule {
-    type Error = anyhow::Error;
-
-    fn try_from(text: String) -> anyhow::Result<LateRule> {
-        text.parse()
-    }
-}
-
-impl From<LateRule> for String {
-    fn from(rule: LateRule) -> String {
-        match rule.min_percent {
-            0.0 => format!("{}% a day", rule.percent_per_day),
-            min_percent => format!("{}% a day, at least {min_percent}%", rule.percent_per_day),
         }
     }
 }

@@ -45,8 +45,8 @@ impl<'a> Deadlines<'a> {
     /// submission was handed in.
     fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
         let zone = self.rubric.time_zone();
-        let last_day =
-            if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
+        let has_penalty = self.rubric.late.is_some() || self.rubric.last_day.is_some();
+        let last_day = if has_penalty { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
 
         let mut candidates = Vec::new();
         for due in &self.due {
@@ -93,18 +93,30 @@ impl<'a> Deadlines<'a> {
             && self.due.first().is_some_and(|due| earlier_time <= *due)
             && statuses_of(earlier) == statuses_of(newest)
             && !statuses_of(earlier).contains(&Status::NotGraded);
-        let penalized_points = |points, due: Option<&Timestamp>, time, free_days| {
-            let days = due
-                .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
-                .saturating_sub(free_days);
-            self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
-        };
         // Compare this version under the most lenient terms with the earlier one under the
         // strictest, so that no version that could count is skipped.
-        let best_case = penalized_points(max, self.due.last(), time, self.budget);
+        let best_case = self.after_penalty(max, max, self.due.last(), time, self.budget);
         !is_unchanged
             && points < max
-            && best_case > penalized_points(points, self.due.first(), earlier_time, 0)
+            && best_case > self.after_penalty(points, max, self.due.first(), earlier_time, 0)
+    }
+
+    /// Returns what remains of the points of work from this time.
+    fn after_penalty(
+        &self,
+        points: f64,
+        max: f64,
+        due: Option<&Timestamp>,
+        time: Timestamp,
+        free_days: u64,
+    ) -> f64 {
+        let Some(due) = due else { return points };
+        let days = days_late(&self.rubric.time_zone(), *due, time);
+        if !self.rubric.accepts(*due, days) {
+            return 0.0;
+        }
+        let days = days.saturating_sub(free_days);
+        self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
     }
 }
 

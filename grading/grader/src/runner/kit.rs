@@ -1,13 +1,17 @@
 //! The kit used to grade submissions. It consists of the starter, into which a student's files are
 //! copied, and the reference solution, which must pass first.
 
+use crate::grades::record::is_selected;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::fingerprint;
 use labs::graded::RAFT_DIR;
 use labs::student_files::{OWN_CORE, StudentFiles};
 use labs::targets::Workspace;
+use scenario::line::Listed;
 use starter::Handout;
+use starter::course::secret::{self, SecretTest};
+use starter::course::{self, Course, Rubric};
 use std::path::{Path, PathBuf};
 
 /// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has
@@ -36,7 +40,11 @@ const TOOL_PATHS: &[&str] = &[
 pub struct Kit {
     /// The root of the course tree.
     pub root: PathBuf,
-    /// The files that students receive: all parts, without solutions.
+    /// The course, if it has a course file. A bundle has none.
+    pub course: Option<Course>,
+    /// The course's secret tests, which are added to the starter for grading.
+    pub secret_tests: Vec<SecretTest>,
+    /// The starter with all parts of the kit, without solutions.
     pub starter: Files,
     /// The source of the program [`CORES_PATH`], which is added to the starter.
     pub cores: Files,
@@ -78,8 +86,91 @@ impl Kit {
         let paths = student_files.files().into_iter().map(str::to_owned);
         let reference = files::read(root, paths)?;
 
-        let version = version(root, &starter, &cores)?;
-        Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
+        let course = Course::load(root).map_err(CliError::usage)?;
+        let mut secret_tests = secret::load(root, &student_files).map_err(CliError::usage)?;
+        if let Some(course) = &course {
+            secret_tests.retain(|test| course.parts.contains(&test.listed.part));
+        }
+
+        let version = version(root, &starter, &cores, &secret_tests)?;
+        let root = root.to_owned();
+        Ok(Kit { root, course, secret_tests, starter, cores, student_files, reference, version })
+    }
+
+    /// Removes the secret tests, for an autograder that students can read.
+    pub(crate) fn remove_secret_tests(&mut self) -> anyhow::Result<()> {
+        self.secret_tests.clear();
+        self.version = version(&self.root, &self.starter, &self.cores, &[])?;
+        Ok(())
+    }
+
+    /// Returns the course's parts whose names start with one of these prefixes. Without any,
+    /// returns those that are graded by default.
+    ///
+    /// # Errors
+    /// Returns an error if a prefix matches no part of the course.
+    pub fn select_parts(&self, prefixes: &[String]) -> Result<Vec<String>, CliError> {
+        let Some(course) = &self.course else { return self.student_files.select_parts(prefixes) };
+        for prefix in prefixes {
+            if !course.parts.iter().any(|part| part.starts_with(prefix)) {
+                return Err(CliError::usage(format!(
+                    "unknown part `{prefix}`; the parts in {} are {}",
+                    course::PATH,
+                    course.parts.join(", ")
+                )));
+            }
+        }
+        Ok(course.parts.iter().filter(|part| is_selected(part, prefixes)).cloned().collect())
+    }
+
+    /// Returns the grading rules for these tests: the course's, overridden by the rubric at `path`.
+    /// If neither file exists, `fallback` applies.
+    ///
+    /// # Errors
+    /// Returns an error if the rubric is invalid.
+    pub fn rubric(
+        &self,
+        tests: &[Listed],
+        path: Option<&Path>,
+        fallback: Rubric,
+    ) -> Result<Rubric, CliError> {
+        let rubric = match (&self.course, path) {
+            (Some(course), _) => course.rubric_for(tests, path),
+            (None, Some(path)) => Rubric::load(path, tests),
+            (None, None) => Ok(fallback),
+        };
+        let mut rubric = rubric.map_err(CliError::usage)?;
+        rubric.hidden.extend(self.secret_tests.iter().map(|test| test.listed.name.clone()));
+        if let Some(path) = path {
+            rubric.notes.extend(self.describe_differences(&rubric, tests, path)?);
+        }
+        Ok(rubric)
+    }
+
+    /// Returns a note if a rubric changes what the starter has told students.
+    fn describe_differences(
+        &self,
+        rubric: &Rubric,
+        tests: &[Listed],
+        path: &Path,
+    ) -> anyhow::Result<Option<String>> {
+        let settings = match &self.course {
+            Some(course) => rubric.differences(&course.rubric_for(tests, None)?),
+            // The default starter says nothing about deadlines.
+            None if tests.iter().any(|test| rubric.points_for(test) != f64::from(test.points)) => {
+                vec!["points"]
+            }
+            None => Vec::new(),
+        };
+        Ok((!settings.is_empty()).then(|| {
+            format!(
+                "{} differs from what the starter tells students, in `{}`. The rubric counts. For \
+                 students to see these rules, move them to {} and create a new starter",
+                path.display(),
+                settings.join("`, `"),
+                course::PATH
+            )
+        }))
     }
 
     /// Returns the kit to use for these files: this kit, or its open-style version if the
@@ -95,9 +186,12 @@ impl Kit {
         Ok(kit)
     }
 
-    /// Returns the names of the parts, in course order.
+    /// Returns the names of the course's parts, in order.
     pub(crate) fn part_names(&self) -> Vec<String> {
-        self.student_files.parts.iter().map(|part| part.lab.clone()).collect()
+        match &self.course {
+            Some(course) => course.parts.clone(),
+            None => self.student_files.parts.iter().map(|part| part.lab.clone()).collect(),
+        }
     }
 
     /// Returns the starter's version of the files that students write.
@@ -166,13 +260,19 @@ impl Kit {
 
 /// Returns the hash of everything in the kit that can change a result. It is the same in a course
 /// and in its bundles.
-fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String> {
+fn version(
+    root: &Path,
+    starter: &Files,
+    cores: &Files,
+    secret_tests: &[SecretTest],
+) -> anyhow::Result<String> {
     let is_in = |prefixes: &'static [&str]| {
         move |path: &str| prefixes.iter().any(|prefix| path.starts_with(prefix))
     };
     let hashes = [
         fingerprint::code(starter)?,
         fingerprint::hash_files(cores, |_| true)?,
+        fingerprint::hash_files(&secret::program_files(secret_tests), |_| true)?,
         fingerprint::hash_files(starter, is_in(TOOL_PATHS))?,
         fingerprint::hash_files(&labs::kit_files::read(root)?, is_in(RUNNER_PATHS))?,
     ];

@@ -3,6 +3,7 @@
 
 use crate::grades::record::{Scoring, Student};
 use scenario::line::Listed;
+use starter::course::secret;
 use std::collections::BTreeMap;
 
 /// The point value of each test, for each previously graded part.
@@ -31,6 +32,10 @@ impl<'a> OriginalTests<'a> {
     pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {
+            // Unlike the tests of a newer kit, these are the instructor's own decision.
+            if secret::is_secret(test) {
+                return true;
+            }
             let Some(original) = self.0.get(test.part.as_str()) else { return true };
             match original.get(test.name.as_str()) {
                 // The course's default point values are whole numbers.

@@ -5,20 +5,20 @@ use crate::grades::record::{GradingConditions, Test};
 use crate::grades::store::hash;
 use crate::runner::kit::Kit;
 use crate::runner::time_budget::ReferenceTimes;
-use crate::runner::workshop::{CourseLimits, Product, SERVICE, Workshop};
+use crate::runner::workshop::{CourseLimits, JUDGE, Product, SERVICE, Workshop};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
 /// The file name of the service's judge, which is in the same folder as lab 2's.
 pub(crate) const SERVICE_JUDGE_FILE: &str = "service-judge";
-const TESTS_FILE: &str = "tests.json";
 
 /// The conditions under which a part was graded: its name, its grading conditions, and the resource
 /// limits.
@@ -48,59 +48,56 @@ pub struct KitArtifacts {
 }
 
 impl KitArtifacts {
-    /// Returns the path to the lab 2 judge. The file exists once this kit has been used for
-    /// grading.
+    /// Returns the path to the lab 2 judge. The file exists once this kit has graded a part of
+    /// lab 2 or 4.
     pub fn judge_path(kit: &Kit) -> PathBuf {
         kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE_FILE)
     }
 
-    /// Returns this kit's build artifacts, building them in the workshop if necessary.
+    /// Returns this kit's build artifacts for all parts, building them in the workshop if necessary.
     ///
     /// # Errors
     /// Returns an error if the starter does not compile or a file cannot be written.
     pub fn load_or_build(kit: &Kit, workshop: &Workshop) -> Result<KitArtifacts, CliError> {
+        let parts = kit.student_files.parts.iter().map(|part| part.lab.clone());
+        KitArtifacts::for_parts(kit, workshop, &Vec::from_iter(parts))
+    }
+
+    /// Like [`KitArtifacts::load_or_build`], but builds only what these parts need. The tests of
+    /// the other programs are the [stored](KitArtifacts::stored_tests) ones.
+    ///
+    /// # Errors
+    /// See [`KitArtifacts::load_or_build`].
+    pub fn for_parts(
+        kit: &Kit,
+        workshop: &Workshop,
+        parts: &[String],
+    ) -> Result<KitArtifacts, CliError> {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
-        let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
-        let judge = Binary::at(folder.join(JUDGE_FILE), folder.clone());
-        let service_judge = Binary::at(folder.join(SERVICE_JUDGE_FILE), folder.clone());
-
-        let tests = std::fs::read(folder.join(TESTS_FILE))
-            .ok()
-            .and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        if let Some(listed_tests) =
-            tests.filter(|_| judge.path().is_file() && service_judge.path().is_file())
-        {
-            return Ok(KitArtifacts { record_path: passed, judge, service_judge, listed_tests });
-        }
-
-        let write_error = |error: std::io::Error| {
-            CliError::failed(format!("cannot write {}: {error}", folder.display()))
-        };
-        std::fs::create_dir_all(&folder).map_err(write_error)?;
-
-        let mut listed_tests = Vec::new();
-        let projects = kit.student_files.projects().into_iter().map(Product::Project);
-        for product in [crate::runner::workshop::JUDGE, SERVICE].into_iter().chain(projects) {
-            let build = workshop.build(kit, &Files::new(), product)?;
-            if let Some(reason) = build.abort_reason {
-                return Err(CliError::failed(format!("cannot build the kit: {reason}")));
-            }
-            for program in build.programs {
-                listed_tests.extend(program.list()?);
-                if product == crate::runner::workshop::JUDGE {
-                    program.copy_to(judge.path())?;
-                } else if product == SERVICE {
-                    program.copy_to(service_judge.path())?;
-                }
+        let programs = test_programs(kit, parts);
+        let mut listed_tests = KitArtifacts::stored_tests(kit);
+        listed_tests.retain(|test| !programs.contains(&test_program(kit, &test.part)));
+        for program in programs {
+            match built_tests(&folder, program) {
+                Some(tests) => listed_tests.extend(tests),
+                None => listed_tests.extend(build(kit, workshop, &folder, program)?),
             }
         }
+        listed_tests
+            .sort_by_key(|test| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
 
-        listed_tests.sort_by_key(|test: &Listed| {
-            kit.student_files.position(&test.part).unwrap_or(usize::MAX)
-        });
-        let text = serde_json::to_vec(&listed_tests).map_err(CliError::failed)?;
-        std::fs::write(folder.join(TESTS_FILE), text).map_err(write_error)?;
-        Ok(KitArtifacts { record_path: passed, judge, service_judge, listed_tests })
+        Ok(KitArtifacts {
+            record_path: folder.join(format!("{}-passed.json", hash(&kit.reference))),
+            judge: Binary::at(folder.join(JUDGE_FILE), folder.clone()),
+            service_judge: Binary::at(folder.join(SERVICE_JUDGE_FILE), folder.clone()),
+            listed_tests,
+        })
+    }
+
+    /// Returns whether everything that these parts need has been built.
+    pub fn is_built(kit: &Kit, parts: &[String]) -> bool {
+        let folder = kit.root.join(KITS_DIR).join(&kit.version);
+        test_programs(kit, parts).into_iter().all(|program| built_tests(&folder, program).is_some())
     }
 
     /// Returns the tests in course order, from the copy of the test programs' list that
@@ -110,6 +107,7 @@ impl KitArtifacts {
         let lines = include_str!("scenarios.jsonl").lines();
         let mut tests: Vec<Listed> =
             lines.filter_map(|line| serde_json::from_str(line).ok()).collect();
+        tests.extend(kit.secret_tests.iter().map(|test| test.listed.clone()));
         tests.retain(|test| position(test).is_some());
         tests.sort_by_key(position);
         tests
@@ -146,4 +144,65 @@ impl KitArtifacts {
         let bytes = std::fs::read(&self.record_path).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
+}
+
+/// Returns the program that contains a part's tests.
+fn test_program<'a>(kit: &'a Kit, part: &str) -> Product<'a> {
+    match kit.student_files.project_of(part) {
+        Some(project) => Product::Project(project),
+        None if kit.student_files.needs_only_raft(part) => JUDGE,
+        None => SERVICE,
+    }
+}
+
+/// Returns the programs that contain the tests of these parts, each once.
+pub fn test_programs<'a>(kit: &'a Kit, parts: &[String]) -> Vec<Product<'a>> {
+    let mut programs = Vec::new();
+    for program in parts.iter().map(|part| test_program(kit, part)) {
+        if !programs.contains(&program) {
+            programs.push(program);
+        }
+    }
+    programs
+}
+
+/// Returns where a program is kept. Its list of tests is next to it, and is written last.
+fn program_path(folder: &Path, program: Product<'_>) -> PathBuf {
+    match program {
+        Product::Project(package) => folder.join(format!("project-{package}")),
+        _ if program == JUDGE => folder.join(JUDGE_FILE),
+        _ => folder.join(SERVICE_JUDGE_FILE),
+    }
+}
+
+/// Returns the tests of a program, if it has been built.
+fn built_tests(folder: &Path, program: Product<'_>) -> Option<Vec<Listed>> {
+    let path = program_path(folder, program);
+    let bytes = std::fs::read(path.with_extension("json")).ok().filter(|_| path.is_file())?;
+    serde_json::from_slice(&bytes).ok()
+}
+
+/// Builds a test program from the starter, keeps it in `folder`, and returns its tests.
+fn build(
+    kit: &Kit,
+    workshop: &Workshop,
+    folder: &Path,
+    program: Product<'_>,
+) -> Result<Vec<Listed>, CliError> {
+    let build = workshop.build(kit, &Files::new(), program)?;
+    if let Some(reason) = build.abort_reason {
+        return Err(CliError::failed(format!("cannot build the kit: {reason}")));
+    }
+
+    let path = program_path(folder, program);
+    let context = || format!("cannot write {}", folder.display());
+    std::fs::create_dir_all(folder).with_context(context)?;
+    let mut tests = Vec::new();
+    for binary in build.programs {
+        tests.extend(binary.list()?);
+        binary.copy_to(&path)?;
+    }
+    let text = serde_json::to_vec(&tests).map_err(CliError::failed)?;
+    std::fs::write(path.with_extension("json"), text).with_context(context)?;
+    Ok(tests)
 }

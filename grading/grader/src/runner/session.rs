@@ -23,6 +23,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;
 use labs::upgrade::kit_record;
+use starter::course::secret;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -47,7 +48,7 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let parts = kit.student_files.select_parts(&self.parts)?;
+        let parts = kit.select_parts(&self.parts)?;
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
@@ -123,7 +124,7 @@ impl PreparedKit {
         bar.enable_steady_tick(Duration::from_millis(500));
 
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
-        let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+        let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
         Ok(PreparedKit {
             kit,
             artifacts,
@@ -262,9 +263,16 @@ impl Session<'_> {
             return Ok(times);
         };
 
+        let mut secret_tests = self.grader.kit.secret_tests.iter();
+        let advice = match secret_tests.find(|test| test.listed.name == failure.test) {
+            Some(test) => {
+                format!("Correct code must pass it, so check {}/{}", secret::DIR, test.file)
+            }
+            None => "The kit or the machine is at fault, not the students".to_owned(),
+        };
         Err(CliError::failed(format!(
             "no submission was graded, because the reference solution fails {} on this machine: \
-             {}. The kit or the machine is at fault, not the students",
+             {}. {advice}",
             failure.test,
             failure.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
         )))

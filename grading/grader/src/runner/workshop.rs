@@ -23,6 +23,7 @@ use labs::graded::lints;
 use labs::targets::Binary;
 use raftlab_cargo::Failure;
 use serde::{Deserialize, Serialize};
+use starter::course::secret;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
@@ -295,7 +296,9 @@ impl Workshop {
             });
             if culprits.is_empty() {
                 let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
-                return Err(CliError::failed(format!("the starter does not compile:\n{first}")));
+                let is_secret = errors.iter().any(|(path, _)| path.contains("/tests/labs/secret"));
+                let what = if is_secret { "a secret test" } else { "the starter" };
+                return Err(CliError::failed(format!("{what} does not compile:\n{first}")));
             }
 
             // Build again with the starter's version of these files, so that the tests that do not
@@ -344,6 +347,7 @@ impl Workshop {
         product: Product<'_>,
     ) -> Result<CompileOutcome, CliError> {
         let mut tree = kit.starter.clone();
+        tree.extend(secret::program_files(&kit.secret_tests));
         tree.extend(
             kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())),
         );

@@ -25,7 +25,10 @@ fn assert_rejected(text: &str, expected: &str) {
 
 #[test]
 fn the_documented_example_is_valid() {
-    let source = include_str!("../../src/people/rubric.rs");
+    let source = std::fs::read_to_string(
+        testkit::workspace_root().join("labs/starter/src/course/rubric.rs"),
+    )
+    .expect("the module exists");
     let example = source
         .split("```")
         .nth(1)

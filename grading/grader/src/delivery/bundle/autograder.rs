@@ -105,14 +105,17 @@ fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
 fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
     let workshop = Workshop::acquire(root, &sandbox(config)?)?;
-    let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     // On other platforms, assignments with other parts share the image.
-    if config.host != Host::Gradescope
-        || config.parts.keys().any(|part| kit.student_files.needs_only_raft(part))
-    {
+    let parts = match config.host {
+        Host::Gradescope => config.parts.keys().cloned().collect(),
+        _ => kit.part_names(),
+    };
+    let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
+    if parts.iter().any(|part| kit.student_files.needs_only_raft(part)) {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }
-    say!("{} tests are ready.", artifacts.listed_tests.len());
+    let tests = artifacts.listed_tests.iter().filter(|test| parts.contains(&test.part));
+    say!("{} tests are ready.", tests.count());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -202,7 +205,8 @@ fn grade(
     let kit = Kit::load(root)?;
     let sandbox = sandbox(config)?;
     let mut workshop = Workshop::acquire(root, &sandbox)?;
-    let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+    let parts: Vec<String> = config.parts.keys().cloned().collect();
+    let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
     workshop.limits = CourseLimits::from_rubric(&config.rubric);
     let all_tests = artifacts.tests();
     let tests: Vec<&Test> =

@@ -4,7 +4,8 @@
 //! ```text
 //! setup.sh, autograde         what the platform runs: once, and for each submission
 //! bundle.json                 parts, seeds and time limit
-//! starter/                    the students' starter, unmodified
+//! starter/                    the starter with all parts
+//! labs/secret/                the course's secret tests
 //! grading/, labs/starter/     the grader
 //! ```
 //!
@@ -81,7 +82,8 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
             arguments.minutes
         )));
     }
-    let kit = Kit::discover()?;
+    let mut kit = Kit::discover()?;
+    check_secret_tests(&mut kit, host)?;
     kit.released_raft(arguments.solved.as_deref())?;
     // Only the option adds a solution: the folder may be last year's.
     let released =
@@ -137,16 +139,31 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Says who can read the secret tests, and leaves them out where students could.
+fn check_secret_tests(kit: &mut Kit, host: Host) -> Result<(), CliError> {
+    if kit.secret_tests.is_empty() {
+        return Ok(());
+    }
+    if host == Host::Classroom50 {
+        note!(
+            "the bundle leaves out the secret tests, because anyone can read its image. Only \
+             `cargo grade run` counts them"
+        );
+        kit.remove_secret_tests()?;
+    } else {
+        note!("the bundle contains the secret tests, so keep it and any image of it private");
+    }
+    Ok(())
+}
+
 /// Reads the rubric, and says which of its rules the platform cannot apply.
 fn load_rubric(
     arguments: &BundleArguments,
     prepared_kit: &PreparedKit,
 ) -> Result<Rubric, CliError> {
-    let rubric = arguments
-        .rubric
-        .as_ref()
-        .map(|path| Rubric::load(path, &prepared_kit.artifacts.listed_tests));
-    let mut rubric = rubric.transpose().map_err(CliError::usage)?.unwrap_or_default();
+    let PreparedKit { kit, artifacts, .. } = prepared_kit;
+    let path = arguments.rubric.as_deref();
+    let mut rubric = kit.rubric(&artifacts.listed_tests, path, Rubric::default())?;
     for note in &rubric.notes {
         note!("{note}");
     }

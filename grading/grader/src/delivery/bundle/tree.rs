@@ -8,6 +8,7 @@ use crate::delivery::cli::Host;
 use crate::runner::kit::{BUNDLED_STARTER_DIR, Kit};
 use labs::error::CliError;
 use labs::files::Files;
+use starter::course::secret;
 use std::collections::BTreeSet;
 use std::process::Command;
 use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
@@ -58,6 +59,9 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
     tree.extend(kit.released_raft(bundle_config.solved.as_deref())?);
+    for test in &kit.secret_tests {
+        tree.insert(format!("{}/{}", secret::DIR, test.file), test.text.clone().into_bytes());
+    }
     let mut used_dependencies = BTreeSet::new();
     for package in PACKAGES {
         let path = format!("{package}/Cargo.toml");

@@ -1,4 +1,4 @@
-//! `rubric.toml`: a course's grading rules.
+//! A course's grading rules, as the course file and `rubric.toml` state them.
 //!
 //! ```toml
 //! zone = "Europe/Berlin"                      # time zone of times that do not specify one
@@ -6,11 +6,14 @@
 //! grace = "15 minutes"                        # added to every deadline
 //! late = "10% a day, at least 50%"            # without it, late submissions are marked but not penalized
 //! late-days = 4                               # free late days for each student per term
+//! late-days-per-deadline = 2                  # how many of them one deadline can use
+//! last-day = "5 days"                         # or a date; later work earns nothing
 //! teams = "Team"                              # for students in several groups: the team name prefix
 //! seeds = 100                                 # runs of each test
 //! apart = true                                # judge all labs outside the students' processes, as --final does
 //! data-loss = "50%"                           # maximum for a part whose tests show that acknowledged data can be lost
 //! hidden = ["lab2d", "lab2b_05_figure8"]      # labs, parts and tests whose results students do not see
+//! dropped = []                                # tests that do not count
 //!
 //! [points]
 //! lab2b = 40                                  # a lab or a part: distributed over its tests in proportion to the default points
@@ -22,7 +25,7 @@
 //! megabytes = 2048                            # memory
 //! ```
 
-use super::LateRule;
+use super::{LastDay, LateRule};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::points::{DEDUCTION, TestResult};
@@ -69,6 +72,9 @@ pub struct Rubric {
     /// The tests whose results students do not see.
     #[serde(deserialize_with = "current_names")]
     pub hidden: BTreeSet<String>,
+    /// The tests that do not count. They have no points, cap no part, and are not shown.
+    #[serde(deserialize_with = "current_names", skip_serializing_if = "BTreeSet::is_empty")]
+    pub dropped: BTreeSet<String>,
     /// How many seconds a program may run without producing a result.
     pub seconds: Option<u64>,
     /// The time limit for all tests of a submission, in minutes.
@@ -88,6 +94,12 @@ pub struct Rubric {
     /// The number of free late days per term; `None` if the course has no such budget.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub late_days: Option<u64>,
+    /// The most free late days that one deadline can use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late_days_per_deadline: Option<u64>,
+    /// The last day on which late work earns points.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_day: Option<LastDay>,
     /// The team name prefix, for students who are in several groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub teams: Option<String>,
@@ -97,7 +109,7 @@ pub struct Rubric {
     /// inferred from the class list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub semicolons: bool,
-    /// Notes about ambiguous settings.
+    /// Notes about settings that are ambiguous or have no effect.
     #[serde(skip)]
     pub notes: Vec<String>,
 }
@@ -118,12 +130,45 @@ impl Rubric {
     }
 
     /// Replaces a result's default points and deduction with the course's.
-    pub(crate) fn apply(&self, result: &mut TestResult) {
-        let Some(points) = self.points.get(&result.test) else { return };
-        result.worth = *points;
-        if result.deduction > 0.0 {
-            result.deduction = self.deductions.get(&result.test).copied().unwrap_or(0.0);
+    pub fn apply(&self, result: &mut TestResult) {
+        result.set_points(&self.points, &self.deductions);
+    }
+
+    /// Returns how many of a student's remaining late days one deadline can use.
+    pub fn usable_late_days(&self, remaining: u64) -> u64 {
+        remaining.min(self.late_days_per_deadline.unwrap_or(u64::MAX))
+    }
+
+    /// Returns whether work that is this many days late can earn points. `due` is the student's own
+    /// deadline, with the grace period.
+    pub fn accepts(&self, due: Timestamp, days_late: u64) -> bool {
+        match self.last_day {
+            None => true,
+            Some(LastDay::After(days)) => days_late <= days,
+            Some(LastDay::On(date)) => {
+                // The grace period may reach into the next day.
+                let deadline = due.checked_sub(self.grace).unwrap_or(due);
+                let days = (date - self.time_zone().to_datetime(deadline).date()).get_days();
+                days_late <= u64::try_from(days).unwrap_or(0)
+            }
         }
+    }
+
+    /// Returns the settings that students are told about and that differ from those in `other`.
+    pub fn differences(&self, other: &Rubric) -> Vec<&'static str> {
+        let settings = [
+            ("points", self.points != other.points),
+            ("dropped", self.dropped != other.dropped),
+            ("data-loss", self.data_loss != other.data_loss),
+            ("seeds", self.seeds != other.seeds),
+            ("deadline", self.deadlines != other.deadlines),
+            ("grace", self.grace != other.grace),
+            ("late", self.late != other.late),
+            ("late-days", self.late_days != other.late_days),
+            ("late-days-per-deadline", self.late_days_per_deadline != other.late_days_per_deadline),
+            ("last-day", self.last_day != other.last_day),
+        ];
+        settings.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 }
 

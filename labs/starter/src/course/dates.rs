@@ -9,7 +9,7 @@ use jiff::tz::{Offset, TimeZone};
 use std::fmt;
 
 /// The months in English and German. The first three letters are enough.
-pub(crate) const MONTHS: [[&str; 2]; 12] = [
+pub const MONTHS: [[&str; 2]; 12] = [
     ["january", "januar"],
     ["february", "februar"],
     ["march", "marz"],
@@ -37,19 +37,25 @@ const FILLER_WORDS: [&str; 3] = ["at", "um", "uhr"];
 
 /// A date, with or without a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ParsedDate {
+pub enum ParsedDate {
+    /// The text has no time of day.
     Day(Date),
     /// The text names no zone, so the course's applies.
     Local(Timestamp),
+    /// The text names a zone or an offset.
     Exact(Timestamp),
 }
 
 /// Why a text is not a date.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum DateError {
+pub enum DateError {
+    /// It has no known format.
     Invalid,
+    /// It contains this word, which has no meaning in a date.
     UnknownWord(String),
+    /// Either number could be the month.
     AmbiguousOrder,
+    /// Its weekday, offset or zone does not match the rest.
     Contradiction,
 }
 
@@ -101,14 +107,16 @@ fn position(names: &[[&str; 2]], word: &str) -> Option<usize> {
 
 /// The order of the first two numbers in a date such as `10/3/2026`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
+    /// 10 March.
     DayFirst,
+    /// October 3.
     MonthFirst,
 }
 
 impl Order {
     /// Returns the order that some of a table's dates show, unless others contradict it.
-    pub(crate) fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
+    pub fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
         // Dots always mean that the day comes first, which says nothing about dates with slashes.
         let words = cells.flat_map(|cell| {
             cell.split(|character: char| !matches!(character, '0'..='9' | '/' | '-'))
@@ -245,12 +253,12 @@ impl<'a> Fields<'a> {
 }
 
 /// Reads a date. `course_zone` is the zone of a time that names none.
-pub(crate) fn parse(text: &str, course_zone: &TimeZone) -> Result<ParsedDate, DateError> {
+pub fn parse(text: &str, course_zone: &TimeZone) -> Result<ParsedDate, DateError> {
     parse_cell(text, course_zone, None)
 }
 
 /// Reads a date in a table, whose other dates may show the order of day and month.
-pub(crate) fn parse_cell(
+pub fn parse_cell(
     text: &str,
     course_zone: &TimeZone,
     order: Option<Order>,

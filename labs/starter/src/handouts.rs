@@ -1,0 +1,207 @@
+//! Adapts the README and the book to a course: its name, parts, points and deadlines.
+//!
+//! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
+//! what is named: a part, the `store`, or a `course` file. `<!-- without NAME -->` is the opposite.
+
+use crate::course::{Course, LateRule, Rubric};
+use anyhow::{Context, bail};
+use labs::files::Files;
+use labs::points::{count_points, format_points};
+use labs::student_files::StudentFiles;
+use labs::syllabus::{self, Syllabus};
+
+const README: &str = "README.md";
+const BOOK_DIR: &str = "labs/book/src/";
+
+/// Adapts the pages. `list` has all parts of the kit.
+pub(crate) fn adapt(
+    files: &mut Files,
+    list: &StudentFiles,
+    course: Option<&Course>,
+) -> anyhow::Result<()> {
+    let mut omitted: Vec<&str> = list.all().map(|part| part.lab.as_str()).collect();
+    omitted
+        .retain(|name| course.is_some_and(|course| !course.parts.iter().any(|part| part == name)));
+    for part in &omitted {
+        files.remove(&format!("{BOOK_DIR}{part}.md"));
+        files.remove(&format!("labs/hints/{part}.toml"));
+    }
+
+    let syllabus = course.map(Course::syllabus).unwrap_or_default();
+    for (path, bytes) in files.iter_mut() {
+        if path != README && !(path.starts_with(BOOK_DIR) && path.ends_with(".md")) {
+            continue;
+        }
+        let text = String::from_utf8_lossy(bytes);
+        let mut text = select_passages(&text, course, &omitted).with_context(|| path.clone())?;
+        if let Some(course) = course {
+            text = adapt_page(path, &without_rows_about(&omitted, &text), course, &syllabus);
+        }
+        *bytes = text.into_bytes();
+    }
+    if course.is_some() {
+        files.insert(syllabus::PATH.to_owned(), syllabus.to_text().into_bytes());
+    }
+    Ok(())
+}
+
+/// Removes the markers, and the passages between them that do not apply.
+fn select_passages(
+    mut text: &str,
+    course: Option<&Course>,
+    omitted: &[&str],
+) -> anyhow::Result<String> {
+    let mut selected = String::new();
+    while let Some((before, rest)) = text.split_once("<!-- with") {
+        let (condition, rest) = rest.split_once(" -->").context("a comment has no end")?;
+        let (mut passage, mut after) =
+            rest.split_once("<!-- end -->").context("a passage has no `<!-- end -->`")?;
+        let Some((negation, name)) = condition.split_once(' ') else {
+            bail!("`<!-- with{condition} -->` names no part")
+        };
+        // Markers on their own lines leave no empty ones.
+        if before.ends_with('\n') {
+            passage = passage.strip_prefix('\n').unwrap_or(passage);
+            after = after.strip_prefix('\n').unwrap_or(after);
+        }
+
+        let is_present = match name {
+            "course" => course.is_some(),
+            "store" => course.is_none_or(|course| course.has_store),
+            part => !omitted.contains(&part),
+        };
+        selected += before;
+        if is_present == negation.is_empty() {
+            selected += passage;
+        }
+        text = after;
+    }
+    Ok(selected + text)
+}
+
+/// Removes the table rows and the entries of the summary that name only omitted parts.
+fn without_rows_about(omitted: &[&str], text: &str) -> String {
+    let mut kept = String::new();
+    for line in text.split_inclusive('\n') {
+        let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
+        let parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
+        let is_row = line.starts_with("| ") || line.starts_with("- [");
+        // The commands in the first chapter's table are only examples.
+        let is_omitted = !parts.is_empty() && parts.iter().all(|part| omitted.contains(part));
+        if !is_row || !is_omitted || line.starts_with("| `cargo") {
+            kept += line;
+        }
+    }
+    kept
+}
+
+fn is_part_name(word: &str) -> bool {
+    word.strip_prefix("lab").is_some_and(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()))
+}
+
+fn adapt_page(path: &str, text: &str, course: &Course, syllabus: &Syllabus) -> String {
+    let (title, body) = text.split_once('\n').unwrap_or((text, ""));
+    if path == README {
+        let name = course.rubric.name.as_deref().unwrap_or(title.trim_start_matches("# "));
+        let hand_in = course.hand_in.as_deref().unwrap_or("Your instructor says where to hand in.");
+        let body = body.replace("@RULES@", &rules(course, syllabus)).replace("@HAND_IN@", hand_in);
+        return format!("# {name}\n{body}");
+    }
+    match course.parts.iter().find(|part| path == format!("{BOOK_DIR}{part}.md")) {
+        Some(part) => chapter(title, body, part, course, syllabus),
+        None => text.to_owned(),
+    }
+}
+
+/// Returns a part's chapter with its points and its deadline.
+fn chapter(title: &str, body: &str, part: &str, course: &Course, syllabus: &Syllabus) -> String {
+    let mut body = body.to_owned();
+    for test in course.tests_of(part) {
+        let points = if syllabus.dropped.contains(&test.name) {
+            "not graded".to_owned()
+        } else if let Some(cost) = syllabus.deductions.get(&test.name).filter(|cost| **cost > 0.0) {
+            format!("0, or −{} if it fails", format_points(*cost))
+        } else if syllabus.points.get(&test.name) == Some(&0.0) {
+            "0, even if it fails".to_owned()
+        } else {
+            format_points(course.rubric.points_for(test))
+        };
+        let name = &test.name;
+        body = body.replace(
+            &format!("| `{name}` | {} |", test.points),
+            &format!("| `{name}` | {points} |"),
+        );
+    }
+
+    let mut facts = format!("**{}**", count_points(total(course, part)));
+    if let Some(points) = syllabus.secret_points.get(part) {
+        facts += &format!(", including {} for secret tests", format_points(*points));
+    }
+    if let Some(deadline) = syllabus.deadlines.get(part) {
+        facts += &format!(". Due on **{deadline}**");
+    }
+    format!("{title}\n\n{facts}.\n{body}")
+}
+
+fn total(course: &Course, part: &str) -> f64 {
+    course.tests_of(part).map(|test| course.rubric.points_for(test)).sum()
+}
+
+/// Returns the README's table of parts, and the rules for grading them.
+fn rules(course: &Course, syllabus: &Syllabus) -> String {
+    let mut text = "| part | points | due |\n|---|---|---|\n".to_owned();
+    for part in &course.parts {
+        let mut points = format_points(total(course, part));
+        if let Some(secret) = syllabus.secret_points.get(part) {
+            points += &format!(", including {} for secret tests", format_points(*secret));
+        }
+        let due = syllabus.deadlines.get(part).map_or("to be announced", String::as_str);
+        text += &format!("| [{part}]({BOOK_DIR}{part}.md) | {points} | {due} |\n");
+    }
+
+    let mut sentences = late_rules(&course.rubric);
+    if let Some(fraction) = syllabus.data_loss {
+        let percent = format_points(fraction * 100.0);
+        sentences
+            .push(format!("A part that can lose data earns at most {percent}% of its points."));
+    }
+    if !syllabus.secret_points.is_empty() {
+        sentences.push(
+            "Once the secret tests are published, `cargo labs add-tests FILE` adds them, so that \
+             you can replay a failure."
+                .to_owned(),
+        );
+    }
+    for sentence in sentences {
+        text += &format!("\n- {sentence}");
+    }
+    text.trim_end().to_owned()
+}
+
+fn late_rules(rubric: &Rubric) -> Vec<String> {
+    let mut sentences = Vec::new();
+    if !rubric.grace.is_zero() {
+        sentences.push(format!("Each deadline has a grace period of {:#}.", rubric.grace));
+    }
+    if let Some(days) = rubric.late_days {
+        let limit = rubric.late_days_per_deadline;
+        let limit = limit.map_or_else(String::new, |days| format!(", at most {days} per deadline"));
+        sentences.push(format!("Free late days for the term: {days}{limit}."));
+    }
+
+    let work = if rubric.late_days.is_some() { "Beyond those, late work" } else { "Late work" };
+    match rubric.late {
+        None => {}
+        Some(rule) if rule == LateRule::NOT_ACCEPTED => {
+            sentences.push(format!("{work} earns no points."));
+        }
+        Some(LateRule { percent_per_day, min_percent }) => sentences.push(format!(
+            "{work} loses {percent_per_day}% of the part's maximum for each started day, down to \
+             {min_percent}%."
+        )),
+    }
+    if let Some(day) = rubric.last_day {
+        sentences.push(format!("Late work is accepted until {day}."));
+    }
+    sentences
+}
