@@ -94,7 +94,7 @@ pub enum Command {
                       --points 10"
     )]
     Exam(ExamArguments),
-    /// Publish the grades of a final run: write the reports, including the secret seeds.
+    /// Publish the grades of a final run, with its seeds, hidden results and secret tests.
     Publish(PublishArguments),
     /// Check how well this machine isolates students' programs, and suggest improvements.
     Doctor,
@@ -257,7 +257,8 @@ pub struct RunArguments {
     /// [default: times.csv next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub times: Option<PathBuf>,
-    /// The course's rules: points, seeds, deadlines [default: rubric.toml next to the submissions].
+    /// Rules that override those in labs/course.toml: points, seeds, deadlines [default:
+    /// rubric.toml next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
     /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].

@@ -31,12 +31,15 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let folder = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
     ensure_empty(&folder, "Choose a different folder with --out, or delete it")?;
     let kit = Kit::discover()?;
-    if !KitArtifacts::judge_path(&kit).is_file() {
+    let parts: Vec<String> = student.parts.keys().cloned().collect();
+    if !KitArtifacts::is_built(&kit, &parts) {
         note!("the kit has changed since the last grading run; rebuilding it first");
         let sandbox = Sandbox::best().map_err(CliError::usage)?;
-        KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
+        KitArtifacts::for_parts(&kit, &Workshop::acquire(&kit.root, &sandbox)?, &parts)?;
     }
-    create(&kit, store.load_graded_files(&student)?, &folder)?;
+    let mut files = store.load_graded_files(&student)?;
+    files.extend(starter::course::secret::program_files(&kit.secret_tests));
+    create(&kit, files, &folder)?;
     say!(
         "{} contains the starter code with the files submitted by {}.",
         folder.display(),

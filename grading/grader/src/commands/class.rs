@@ -14,6 +14,7 @@ use crate::grades::store::{Store, hash};
 use crate::intake::{self, ClassContents, Concern, Flag};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
+use crate::runner::hidden;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::OriginalTests;
 use crate::runner::prepared::KitArtifacts;
@@ -23,7 +24,6 @@ use crate::runner::workshop::CourseLimits;
 use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
-use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -82,14 +82,11 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
     let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
     // If the file has been removed, the rules from the last run still apply.
-    let read_rubric = |tests: &[Listed]| match &rubric_path {
-        Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
-        None => Ok(store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default()),
-    };
+    let last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::stored_tests(&kit);
     OriginalTests::from_results(&graded_students).restore(&mut tests);
-    let planned_rubric = read_rubric(&tests)?;
+    let planned_rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
     let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
     let hashes = inspect(&mut contents, &kit, &parts, state.solved.as_deref());
     if arguments.dry_run {
@@ -106,7 +103,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
     let mut prepared_kit = PreparedKit::new(kit, options)?;
     prepared_kit.restrict_tests(&graded_students);
-    let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
+    let tests = &prepared_kit.artifacts.listed_tests;
+    let mut rubric = prepared_kit.kit.rubric(tests, rubric_path.as_deref(), last_rubric)?;
     rubric.apart |= arguments.apart;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
@@ -123,6 +121,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
     let lists = [(rubric_path, RUBRIC), (files.people, CLASS_LIST), (files.times, TIMES)];
     let lists = lists.map(|(path, name)| path.unwrap_or_else(|| arguments.class.join(name)));
+    let lists = [&lists[..], &[prepared_kit.kit.root.join(starter::course::PATH)]].concat();
     state.inputs = Inputs::record(&arguments.class, hashes, &lists);
     state.changes = Changes::default();
     for part in &parts {
@@ -186,7 +185,7 @@ fn match_submissions(
     if has_local_times
         && rubric.zone.is_none()
         && !rubric.deadlines.is_empty()
-        && rubric.notes.is_empty()
+        && !rubric.notes.iter().any(|note| note.contains("time zone"))
     {
         note!(
             "the platform's timestamps have no time zone, so they are interpreted in this \
@@ -292,23 +291,38 @@ pub fn release(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs `publish`: reveals the failure reasons and secret seeds of a final run to students.
+/// Runs `publish`: reveals a final run's failure reasons and seeds, hidden results and secret tests.
 pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
+    let rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
 
     let parts = seeds::publish(&store, &arguments.part)?;
-    if parts.is_empty() {
+    // Students may still be working on a part without a final run, so it must be named.
+    let prefixes = if arguments.part.is_empty() { &parts } else { &arguments.part };
+    let tests = hidden::publish(&store, &rubric, prefixes)?;
+    if parts.is_empty() && tests.is_empty() {
         return Err(CliError::usage(
             "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts \
-             have none",
+             have none. To publish the hidden tests of another run, name their part with --part",
         ));
     }
     staleness::check(&store, None)?;
     summary::warn(&summary::write(&store)?);
-    say!(
-        "The reports in {} now include the seeds of {}.",
-        store.path.join("reports").display(),
-        parts.join(", ")
-    );
+
+    let reports = store.path.join("reports");
+    if !parts.is_empty() {
+        say!("The reports in {} now include the seeds of {}.", reports.display(), parts.join(", "));
+    }
+    if tests.is_empty() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    say!("The reports in {} now show {}.", reports.display(), Vec::from_iter(tests).join(", "));
+    if let Some(path) = hidden::write_secret_tests(&store, &Kit::discover()?)? {
+        say!(
+            "Send {} to your students. With `cargo labs add-tests FILE`, they can replay failures \
+             of the secret tests.",
+            path.display()
+        );
+    }
     Ok(ExitCode::SUCCESS)
 }

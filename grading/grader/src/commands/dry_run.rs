@@ -94,6 +94,8 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     let grace = (!rubric.grace.is_zero())
         .then(|| format!("grace period after each deadline: {:#}", rubric.grace));
     let days = rubric.late_days.map(|days| format!("late days per term: {days}"));
+    let limit = rubric.late_days_per_deadline.map(|days| format!("late days per deadline: {days}"));
+    let last_day = rubric.last_day.map(|day| format!("last day: {day}"));
     let teams = rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}"));
     let seeds = rubric.seeds.map(|seeds| format!("seeds per test: {seeds}"));
     parts
@@ -102,6 +104,8 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
         .chain(grace)
         .chain(late)
         .chain(days)
+        .chain(limit)
+        .chain(last_day)
         .chain(teams)
         .chain(seeds)
         .collect()

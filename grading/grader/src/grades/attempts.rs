@@ -8,7 +8,7 @@
 //! the first lab that gains anything, because a small fix to an old lab would then use up the days
 //! that the next lab needs.
 
-use crate::grades::late_days::group_by_deadline;
+use crate::grades::late_days::{group_by_deadline, is_accepted};
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Points, Student};
 use crate::grades::store::Store;
@@ -179,7 +179,14 @@ pub(super) fn choose(
             .submission_for(part)
             .and_then(|id| attempts.get(id))
             .map_or(&[][..], Vec::as_slice);
-        candidates(part, member, student, own_attempts, rubric)
+        let mut candidates = candidates(part, member, student, own_attempts, rubric);
+        for candidate in &mut candidates {
+            if !is_accepted(member, part, candidate.days_late, rubric) {
+                candidate.days_late = 0;
+                candidate.points = Points::default();
+            }
+        }
+        candidates
     };
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
     let labs: Vec<Vec<_>> = group_by_deadline(parts.iter(), member, rubric)
@@ -196,7 +203,7 @@ pub(super) fn choose(
             .collect();
         for (days_left, plan) in std::mem::take(&mut plans) {
             for limit in &limits {
-                let free_days = days_left.min(*limit);
+                let free_days = rubric.usable_late_days(days_left).min(*limit);
                 let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
                 if plans
                     .get(&(days_left - free_days))

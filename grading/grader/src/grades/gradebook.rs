@@ -61,7 +61,8 @@ impl Gradebook {
     /// # Errors
     /// Returns an error if one of its files cannot be read.
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
-        let rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+        let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+        rubric.hidden = &rubric.hidden - &crate::runner::hidden::published(store)?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
         let mut students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
@@ -300,6 +301,7 @@ impl Student {
     /// Gives the tests their points and deductions, and the parts their ceilings.
     pub(crate) fn apply_rubric(&mut self, rubric: &Rubric) {
         for part in self.parts.values_mut() {
+            part.results.retain(|result| !rubric.dropped.contains(&result.test));
             for result in &mut part.results {
                 rubric.apply(result);
                 if part.conditions.scoring == Scoring::Original {

@@ -79,7 +79,9 @@ impl Gradebook {
                  {TIMES_FILE_HINT}."
             )
         });
-        let has_effect = self.rubric.late.is_some() || self.rubric.late_days.is_some();
+        let has_effect = self.rubric.late.is_some()
+            || self.rubric.late_days.is_some()
+            || self.rubric.last_day.is_some();
         let commit_time_note =
             rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
                 format!(

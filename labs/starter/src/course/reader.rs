@@ -229,7 +229,12 @@ impl<'a> Reader<'a> {
                 "minutes" => (&mut self.rubric.minutes, 30),
                 "megabytes" => (&mut self.rubric.megabytes, 2048),
                 _ => {
-                    return Err(unknown_name("limit", key, &LIMITS.map(str::to_owned), item.span()));
+                    return Err(unknown_name(
+                        "limit",
+                        key,
+                        &LIMITS.map(str::to_owned),
+                        item.span(),
+                    ));
                 }
             };
             *limit = Some(values::parse_count(item, key, example)?);
