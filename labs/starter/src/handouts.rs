@@ -12,6 +12,8 @@ use labs::syllabus::{self, Syllabus};
 
 const README: &str = "README.md";
 const BOOK_DIR: &str = "labs/book/src/";
+/// The chapter of the final project, and the part that it follows.
+const FINAL_PROJECT: (&str, &str) = ("transactions.md", "lab6a");
 
 /// Adapts the pages. `list` has all parts of the kit.
 pub(crate) fn adapt(
@@ -25,6 +27,9 @@ pub(crate) fn adapt(
     for part in &omitted {
         files.remove(&format!("{BOOK_DIR}{part}.md"));
         files.remove(&format!("labs/hints/{part}.toml"));
+    }
+    if omitted.contains(&FINAL_PROJECT.1) {
+        files.remove(&format!("{BOOK_DIR}{}", FINAL_PROJECT.0));
     }
 
     let syllabus = course.map(Course::syllabus).unwrap_or_default();
@@ -60,7 +65,8 @@ fn select_passages(
             bail!("`<!-- with{condition} -->` names no part")
         };
         // Markers on their own lines leave no empty ones.
-        if before.ends_with('\n') {
+        selected += before;
+        if selected.ends_with('\n') {
             passage = passage.strip_prefix('\n').unwrap_or(passage);
             after = after.strip_prefix('\n').unwrap_or(after);
         }
@@ -70,7 +76,6 @@ fn select_passages(
             "store" => course.is_none_or(|course| course.has_store),
             part => !omitted.contains(&part),
         };
-        selected += before;
         if is_present == negation.is_empty() {
             selected += passage;
         }
@@ -84,7 +89,10 @@ fn without_rows_about(omitted: &[&str], text: &str) -> String {
     let mut kept = String::new();
     for line in text.split_inclusive('\n') {
         let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
-        let parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
+        let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
+        if line.contains(FINAL_PROJECT.0) {
+            parts.push(FINAL_PROJECT.1);
+        }
         let is_row = line.starts_with("| ") || line.starts_with("- [");
         // The commands in the first chapter's table are only examples.
         let is_omitted = !parts.is_empty() && parts.iter().all(|part| omitted.contains(part));
@@ -181,7 +189,8 @@ fn rules(course: &Course, syllabus: &Syllabus) -> String {
 fn late_rules(rubric: &Rubric) -> Vec<String> {
     let mut sentences = Vec::new();
     if !rubric.grace.is_zero() {
-        sentences.push(format!("Each deadline has a grace period of {:#}.", rubric.grace));
+        let minutes = rubric.grace.as_mins();
+        sentences.push(format!("Each deadline has a grace period of {minutes} minutes."));
     }
     if let Some(days) = rubric.late_days {
         let limit = rubric.late_days_per_deadline;
@@ -195,10 +204,16 @@ fn late_rules(rubric: &Rubric) -> Vec<String> {
         Some(rule) if rule == LateRule::NOT_ACCEPTED => {
             sentences.push(format!("{work} earns no points."));
         }
-        Some(LateRule { percent_per_day, min_percent }) => sentences.push(format!(
-            "{work} loses {percent_per_day}% of the part's maximum for each started day, down to \
-             {min_percent}%."
-        )),
+        Some(LateRule { percent_per_day, min_percent }) => {
+            let limit = match min_percent {
+                0.0 => String::new(),
+                percent => format!(", but not below {percent}% of it"),
+            };
+            sentences.push(format!(
+                "{work} loses {percent_per_day}% of the part's maximum for each day or partial \
+                 day{limit}."
+            ));
+        }
     }
     if let Some(day) = rubric.last_day {
         sentences.push(format!("Late work is accepted until {day}."));
