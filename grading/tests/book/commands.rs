@@ -57,7 +57,7 @@ fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Opti
 
 /// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so
 /// this searches the source code.
-fn check_tracecheck_command(words: &[&str]) -> Option<String> {
+pub(super) fn check_tracecheck_command(words: &[&str]) -> Option<String> {
     let folders = ["tracecheck/src/bin/tracecheck", "tracecheck/src/cli"];
     let read = |folder| std::fs::read_dir(root().join(folder)).expect("the program has sources");
     let sources = folders.into_iter().flat_map(read).flatten();

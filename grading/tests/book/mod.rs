@@ -2,6 +2,7 @@
 //! cover all of them.
 
 mod commands;
+mod messages;
 mod overview;
 mod page;
 
@@ -10,6 +11,7 @@ use grading::book::{self, tables};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use page::Page;
+use starter::course::Course;
 use std::collections::BTreeSet;
 
 /// Paths and commands that are not available to students, so the student pages must not mention
@@ -195,8 +197,22 @@ fn generated_tables_are_up_to_date() {
 
 #[test]
 fn links_resolve_and_the_summary_is_complete() {
-    let files = files();
-    let pages = book::pages(&files);
+    check_links(&files());
+}
+
+#[test]
+fn links_resolve_in_the_starters_of_smaller_courses() {
+    let list = StudentFiles::load(root()).expect("the list of students' files is readable");
+    for parts in ["'lab1'", "'lab2a'", "'lab1', 'lab2'", "'lab1', 'lab2', 'lab3a', 'lab4a'"] {
+        let text = format!("parts = [{parts}]\nstore = false");
+        let course = Course::parse(&text, &list, tables::tests(&files())).expect("it is valid");
+        let handout = starter::Handout { course: Some(&course), ..starter::Handout::default() };
+        check_links(&starter::generate(root(), &handout).expect("a starter"));
+    }
+}
+
+fn check_links(files: &Files) {
+    let pages = book::pages(files);
     let mut problems = Vec::new();
     for (path, text) in &pages {
         let (folder, _) = path.rsplit_once('/').expect("pages are in a folder");

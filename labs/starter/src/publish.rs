@@ -100,7 +100,7 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
 }
 
 /// Returns notes about the course file, and about files with rules that the starter does not show.
-fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
+pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
     let mut notes = course.map(|course| course.rubric.notes.clone()).unwrap_or_default();
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::new();

@@ -1,5 +1,6 @@
 //! Tests the starter on small synthetic workspaces. `check-starter` builds real starters.
 
+mod course;
 #[cfg(unix)]
 mod launch;
 mod regions;

@@ -201,7 +201,8 @@ fn later_parts_have_stubs_but_no_tests() {
     );
     let later_tests = text(&files, "raft/tests/labs/lab2b.rs");
     assert!(
-        later_tests.contains("A newer starter adds") && later_tests.contains("Vec::new()"),
+        later_tests.contains("does not include the scenarios of lab2b")
+            && later_tests.contains("Vec::new()"),
         "{later_tests}"
     );
     assert!(!files.contains_key("raft/tests/labs/lab2b/more.rs"));

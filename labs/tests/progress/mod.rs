@@ -4,6 +4,7 @@ use labs::progress::{
     Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions,
     render,
 };
+use labs::syllabus::Syllabus;
 use scenario::line::{Cause, CauseKind};
 
 const FILE: &str = r#"
@@ -207,4 +208,21 @@ fn the_points_include_deductions_and_the_cap() {
     ] {
         assert!(report.contains(expected), "{expected}\n{report}");
     }
+}
+
+#[test]
+fn progress_shows_the_courses_points_and_deadline() {
+    use Outcome::{Failed, Passed};
+    let parts = vec![part("lab2a", 4, 4, &[Passed, Failed(3), Passed])];
+    let syllabus = Syllabus {
+        points: [("lab2a_00_test".to_owned(), 1.5)].into(),
+        dropped: ["lab2a_02_test".to_owned()].into(),
+        deadlines: [("lab2a".to_owned(), "2026-10-01 23:59 UTC".to_owned())].into(),
+        secret_points: [("lab2a".to_owned(), 2.0)].into(),
+        ..Syllabus::default()
+    };
+    let report = render(&Course { parts, syllabus });
+    assert!(report.contains(" 1.5 of 6.5\n"), "{report}");
+    let notes = "lab2a is due on 2026-10-01 23:59 UTC. Secret tests add 2 points to lab2a.";
+    assert!(report.contains(notes), "{report}");
 }

@@ -181,7 +181,8 @@ pub(super) fn choose(
             .map_or(&[][..], Vec::as_slice);
         let mut candidates = candidates(part, member, student, own_attempts, rubric);
         for candidate in &mut candidates {
-            if !is_accepted(member, part, candidate.days_late, rubric) {
+            let time = candidate.earlier.map(|(submitted, _)| submitted.time);
+            if !is_accepted(member, part, time, rubric) {
                 candidate.days_late = 0;
                 candidate.points = Points::default();
             }

@@ -9,7 +9,7 @@
 
 use crate::grades::member::Member;
 use crate::grades::record::{Points, Student, lab};
-use crate::people::Rubric;
+use crate::people::{Rubric, is_before_last_day};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
         let mut most_used = 0;
         for part in parts {
             let days = member.days_late(part, rubric);
-            let used = if is_accepted(member, part, days, rubric) { days.min(usable) } else { 0 };
+            let used = if is_accepted(member, part, None, rubric) { days.min(usable) } else { 0 };
             balance.used.insert(part.clone(), used);
             most_used = most_used.max(used);
         }
@@ -62,9 +62,19 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
     Some(balance)
 }
 
-/// Returns whether a student's work on a part can earn points if it is this many days late.
-pub(crate) fn is_accepted(member: &Member, part: &str, days_late: u64, rubric: &Rubric) -> bool {
-    member.timing.get(part).is_none_or(|timing| rubric.accepts(timing.due, days_late))
+/// Returns whether a student's work on a part can earn points: that from this time, or else that
+/// which the member's timing is about.
+pub(crate) fn is_accepted(
+    member: &Member,
+    part: &str,
+    time: Option<Timestamp>,
+    rubric: &Rubric,
+) -> bool {
+    let Some(timing) = member.timing.get(part) else { return true };
+    let time = time.or(timing.submitted.as_ref().map(|submitted| submitted.time));
+    time.is_none_or(|time| {
+        is_before_last_day(rubric, timing.deadline + rubric.grace, timing.due, time)
+    })
 }
 
 /// Returns how many days late a student has been, summed over the deadlines.
@@ -87,7 +97,7 @@ pub(crate) fn penalties(
     for part in member.late.keys() {
         let days = member.days_late(part, rubric);
         let Points { points, max, .. } = student.points(part);
-        if !is_accepted(member, part, days, rubric) {
+        if !is_accepted(member, part, None, rubric) {
             penalties.insert(part.clone(), points);
         } else if let Some(rule) = rubric.late {
             let days = days - free_days.get(part).unwrap_or(&0);

@@ -2,6 +2,7 @@
 //!
 //! Days are calendar days in the course's time zone.
 
+use super::{LastDay, Rubric};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 use std::fmt;
@@ -30,6 +31,28 @@ pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -
     let min_days = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
     let days = (min_days..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
     days.unwrap_or(MAX_DAYS) as u64
+}
+
+/// Returns whether work from this time is accepted. `course_due` and `own_due` are the course's and
+/// the student's deadline, both with the grace period.
+pub(crate) fn is_before_last_day(
+    rubric: &Rubric,
+    course_due: Timestamp,
+    own_due: Timestamp,
+    time: Timestamp,
+) -> bool {
+    let zone = rubric.time_zone();
+    let own_days = days_late(&zone, own_due, time);
+    match rubric.last_day {
+        Some(LastDay::After(days)) => own_days <= days,
+        Some(LastDay::On(date)) => {
+            // The grace period may reach into the next day.
+            let deadline = course_due.checked_sub(rubric.grace).unwrap_or(course_due);
+            let days = (date - zone.to_datetime(deadline).date()).get_days();
+            own_days == 0 || days_late(&zone, course_due, time) <= u64::try_from(days).unwrap_or(0)
+        }
+        _ => true,
+    }
 }
 
 /// Formats a time in the course's zone. Seconds are shown if there are any.

@@ -26,9 +26,9 @@ pub use class_list::{ClassList, Person};
 pub use extensions::{Extension, Length};
 pub(crate) use index::Index;
 pub use late::Lateness;
-pub(crate) use late::{add_days, days_late, format_time};
+pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
 pub use link::{MatchedClass, MatchedStudent, link};
-pub use starter::course::{LateRule, Rubric};
+pub use starter::course::{LastDay, LateRule, Rubric};
 pub use times::Times;
 
 use starter::course::read_file as read;

@@ -7,7 +7,7 @@ use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Points, Status, Student};
 use crate::intake::{SubmissionTime, TimeSource};
-use crate::people::{Rubric, add_days, days_late};
+use crate::people::{Rubric, add_days, days_late, is_before_last_day};
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,9 +110,9 @@ impl<'a> Deadlines<'a> {
         time: Timestamp,
         free_days: u64,
     ) -> f64 {
-        let Some(due) = due else { return points };
+        let (Some(course_due), Some(due)) = (self.due.first(), due) else { return points };
         let days = days_late(&self.rubric.time_zone(), *due, time);
-        if !self.rubric.accepts(*due, days) {
+        if !is_before_last_day(self.rubric, *course_due, *due, time) {
             return 0.0;
         }
         let days = days.saturating_sub(free_days);

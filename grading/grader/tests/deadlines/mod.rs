@@ -1,6 +1,7 @@
 //! Tests of the late policy: when work was due, when it was handed in, and which version counts.
 
 mod due;
+mod policies;
 mod properties;
 mod times;
 mod versions;

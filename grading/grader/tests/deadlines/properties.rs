@@ -26,7 +26,14 @@ fn random_rubric(random: &mut impl FnMut(usize) -> usize) -> Rubric {
     let grace = ["", "grace = \"90 minutes\"\n"][random(2)];
     let deadlines =
         PARTS.map(|part| format!("{part} = 2026-10-{}T23:59:00\n", 22 + random(4))).concat();
-    rubric(&format!("{late}{budget}{grace}[deadline]\n{deadlines}"))
+    let limit = [
+        "",
+        "",
+        "late-days-per-deadline = 1\n",
+        "last-day = \"2 days\"\n",
+        "last-day = 2026-10-26\n",
+    ][random(5)];
+    rubric(&format!("{late}{budget}{grace}{limit}[deadline]\n{deadlines}"))
 }
 
 fn random_history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {

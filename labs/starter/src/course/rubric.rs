@@ -139,21 +139,6 @@ impl Rubric {
         remaining.min(self.late_days_per_deadline.unwrap_or(u64::MAX))
     }
 
-    /// Returns whether work that is this many days late can earn points. `due` is the student's own
-    /// deadline, with the grace period.
-    pub fn accepts(&self, due: Timestamp, days_late: u64) -> bool {
-        match self.last_day {
-            None => true,
-            Some(LastDay::After(days)) => days_late <= days,
-            Some(LastDay::On(date)) => {
-                // The grace period may reach into the next day.
-                let deadline = due.checked_sub(self.grace).unwrap_or(due);
-                let days = (date - self.time_zone().to_datetime(deadline).date()).get_days();
-                days_late <= u64::try_from(days).unwrap_or(0)
-            }
-        }
-    }
-
     /// Returns the settings that students are told about and that differ from those in `other`.
     pub fn differences(&self, other: &Rubric) -> Vec<&'static str> {
         let settings = [
