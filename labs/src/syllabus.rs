@@ -6,6 +6,7 @@
 use crate::points::{self, ScoredPart, Scoring, TestResult, count_points};
 use anyhow::{anyhow, bail};
 use scenario::last_result::SEEDS;
+use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,6 +14,14 @@ use std::path::Path;
 /// The path of the file, relative to the root of the starter.
 pub const PATH: &str = "labs/syllabus.toml";
 const HEADER: &str = "# Your course's points and deadlines, for `cargo labs`. Editing this file changes no grade.\n\n";
+/// What a report gives as the source of a secret test's requirement.
+pub const SECRET_SOURCE: &str = "your course's secret tests";
+
+/// Returns whether a test is one of the course's secret tests. A starter has them once they are
+/// published, but knows only the sum of their points.
+pub fn is_secret(test: &Listed) -> bool {
+    test.source == SECRET_SOURCE
+}
 
 /// The points and deadlines of a course.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
 use crate::points::{self, Status, TestResult};
 use crate::student_files::{self, Part, StudentFiles};
-use crate::syllabus::Syllabus;
+use crate::syllabus::{Syllabus, is_secret};
 use crate::targets::Workspace;
 use scenario::last_result::{ExplainedResult, built_ms};
 use scenario::line::{Cause, CauseKind, Listed};
@@ -326,7 +326,8 @@ fn tests(
     scenarios: &BTreeMap<String, (Listed, u64)>,
     last: &BTreeMap<String, ExplainedResult>,
 ) -> Vec<Test> {
-    let in_part = scenarios.values().filter(|(listed, _)| listed.part == part.lab);
+    let in_part =
+        scenarios.values().filter(|(listed, _)| listed.part == part.lab && !is_secret(listed));
     let mut names: Vec<&String> = in_part.map(|(listed, _)| &listed.name).collect();
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::points::{ScoredPart, Status, Test, TestResult};
 use crate::run::default_jobs;
 use crate::student_files::StudentFiles;
-use crate::syllabus::Syllabus;
+use crate::syllabus::{Syllabus, is_secret};
 use crate::targets::{Binary, Request, Seeds, Termination, Traces};
 use indicatif::ProgressBar;
 use scenario::line::{Listed, RunLine, RunVerdict};
@@ -58,8 +58,11 @@ pub(super) fn run(
         spinner.set_message(format!("testing {part}"));
         let (mut usual, mut all) = (Vec::new(), Vec::new());
         for suite in &built.suites {
-            let tests: Vec<&Listed> =
-                suite.scenarios.iter().filter(|test| test.part == *part).collect();
+            let tests: Vec<&Listed> = suite
+                .scenarios
+                .iter()
+                .filter(|test| test.part == *part && !is_secret(test))
+                .collect();
             let blocked = tests.iter().map(|test| blocked_result(built, list, &Test::from(*test)));
             let first = match blocked.collect() {
                 Some(blocked) => blocked,

@@ -2,8 +2,8 @@
 //! first graded. A newer kit may test more than the students' starter promised.
 
 use crate::grades::record::{Scoring, Student};
+use labs::syllabus::is_secret;
 use scenario::line::Listed;
-use starter::course::secret;
 use std::collections::BTreeMap;
 
 /// The point value of each test, for each previously graded part.
@@ -33,7 +33,7 @@ impl<'a> OriginalTests<'a> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {
             // Unlike the tests of a newer kit, these are the instructor's own decision.
-            if secret::is_secret(test) {
+            if is_secret(test) {
                 return true;
             }
             let Some(original) = self.0.get(test.part.as_str()) else { return true };

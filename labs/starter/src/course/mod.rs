@@ -21,7 +21,7 @@ use crate::Style;
 use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 use labs::student_files::StudentFiles;
-use labs::syllabus::Syllabus;
+use labs::syllabus::{Syllabus, is_secret};
 use reader::{Reader, Source, is_part_or_lab};
 use scenario::line::Listed;
 use std::path::{Path, PathBuf};
@@ -146,7 +146,7 @@ impl Course {
             deductions: rubric.deductions.clone(),
             ..Syllabus::default()
         };
-        for test in self.known_tests.iter().filter(|test| secret::is_secret(test)) {
+        for test in self.known_tests.iter().filter(|test| is_secret(test)) {
             syllabus.dropped.remove(&test.name);
             syllabus.points.remove(&test.name);
             if self.parts.contains(&test.part) && !rubric.dropped.contains(&test.name) {

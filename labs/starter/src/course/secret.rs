@@ -7,14 +7,13 @@ use super::{find, read_file, stored_tests};
 use anyhow::{Context, bail, ensure};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
+use labs::syllabus::SECRET_SOURCE;
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The folder, relative to the workspace root.
 pub const DIR: &str = "labs/secret";
-/// What a report gives as the source of a secret test's requirement. It also identifies them.
-const SOURCE: &str = "your course's secret tests";
 
 /// A secret test.
 #[derive(Clone, Debug)]
@@ -27,11 +26,6 @@ pub struct SecretTest {
     pub text: String,
     /// The folder of the test program that runs it.
     program: &'static str,
-}
-
-/// Returns whether a test comes from [`DIR`].
-pub fn is_secret(test: &Listed) -> bool {
-    test.source == SOURCE
 }
 
 /// Reads the secret tests of the workspace at `root`, ordered by name.
@@ -85,7 +79,7 @@ fn read(
         name: name.to_owned(),
         part: part.to_owned(),
         sentence: first_comment(&text, if is_script { "#" } else { "//!" })?,
-        source: SOURCE.to_owned(),
+        source: SECRET_SOURCE.to_owned(),
         points: 1,
         rules: Vec::new(),
         seeded: !is_script,
