@@ -50,6 +50,9 @@ fn current_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rubric {
+    /// The course's name, for the titles of pages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The points for each test, by name. Points set for whole parts have already been distributed
     /// over their tests.
     #[serde(deserialize_with = "current_points")]
