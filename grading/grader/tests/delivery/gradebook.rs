@@ -7,7 +7,7 @@ use grader::grades::record::Status;
 use labs::error::CliError;
 
 const CANVAS: &str = "\
-Student,ID,SIS User ID,SIS Login ID,Section,Quiz (7),Lab 2: Raft (12),Lab 2 Current Score,Final Score
+Student,ID,SIS User ID,SIS Login ID,Section,Quiz (7),Lab 2 (12),Lab 2 Current Score,Final Score
 ,,,,,,Manual Posting,,
     Points Possible,,,,,10,7.50,(read only),(read only)
 \"One, Alice\",101,s1,alice,\"A, B\",3,,,
@@ -54,7 +54,8 @@ fn canvas_export_changes_only_the_points() {
     assert_eq!(text, expected);
     assert_eq!(
         notes,
-        "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; \
+        "`Lab 2 (12)` now contains the lab2 points for 2 of 5 people.\nThese cells had another \
+         value, which was replaced: Two, Bob (1 → 7.5).\nNot fully graded; \
          these cells are unchanged: Three, Carol.\nNo submission; these cells are unchanged: Four, \
          Dave.\nIn the gradebook, but not in the grades: Five, Erin."
     );
@@ -149,7 +150,7 @@ fn the_instructor_can_select_columns() {
     let (bytes, _) = fill_bytes(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"])
         .expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
-    let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
+    let ambiguous = CANVAS.replace("Quiz (7),Lab 2 (12)", "Lab 2 quiz (7),Lab 2: Raft (12)");
     let fill_error = |file: &str, requested: &[&str]| {
         fill_bytes(file.as_bytes(), Platform::Canvas, requested)
             .expect_err("the input is invalid")
@@ -162,7 +163,7 @@ fn the_instructor_can_select_columns() {
     );
     assert_eq!(
         fill_error(CANVAS, &["lab2=Exam"]),
-        "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2: Raft (12)`"
+        "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2 (12)`"
     );
     assert!(
         fill_error("name,points\nalice,3\n", &[])
@@ -183,7 +184,7 @@ fn reports_different_maximum_points() {
 
 #[test]
 fn reports_columns_that_canvas_ignores() {
-    let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
+    let file = CANVAS.replace("Lab 2 (12)", "Lab 2 Final Score (12)");
     let error = fill_bytes(file.as_bytes(), Platform::Canvas, &[])
         .expect_err("no other column is left")
         .message;
@@ -257,4 +258,44 @@ fn missing_is_zero_applies_per_lab() {
         let (text, _) = fill_text(file, Platform::Canvas, &gradebook, missing_is_zero);
         assert!(text.ends_with(expected), "{text}");
     }
+}
+
+#[test]
+fn a_filled_column_is_selected_only_by_its_exact_name() {
+    let canvas = |title: &str, cell: &str| format!("Student,ID,Section,{title}\nA,alice,,{cell}\n");
+    let moodle =
+        |title: &str, cell: &str| format!("Name,Email address,{title}\nA,alice@x.edu,{cell}\n");
+    for (file, platform, requested, is_filled) in [
+        (canvas("Lab 2 quiz (70)", "17.5"), Platform::Canvas, &[][..], false),
+        (canvas("Lab 2 (quiz)", "complete"), Platform::Canvas, &[], false),
+        (canvas("Lab 2 quiz (70)", "0"), Platform::Canvas, &["lab2=Lab 2"], false),
+        (canvas("Lab 2 quiz (70)", "0"), Platform::Canvas, &["lab2=lab 2 quiz"], true),
+        (canvas("Lab 2: Raft (70)", ""), Platform::Canvas, &[], true),
+        (canvas("LAB2 (70)", "1"), Platform::Canvas, &[], true),
+        (moodle("Quiz: Lab 2 (Real)", "3.00"), Platform::Moodle, &[], false),
+        (moodle("Assignment: Lab 2 Raft (Real)", "-"), Platform::Moodle, &[], true),
+        (moodle("Assignment: Lab 2 (Real)", "3.00"), Platform::Moodle, &[], true),
+    ] {
+        match fill_bytes(file.as_bytes(), platform, requested) {
+            Ok((bytes, _)) => assert!(is_filled && bytes.ends_with(b",2.5\n"), "{file}"),
+            Err(error) => {
+                assert!(!is_filled && error.message.contains("already contains"), "{file}{error}");
+            }
+        }
+    }
+
+    // The other columns are still filled.
+    let file = canvas("Lab 2 quiz (70),Lab 2A (71)", "17.5,");
+    let (text, notes) = fill_text(&file, Platform::Canvas, &class(), false);
+    assert!(text.ends_with("17.5,2.5\n") && notes.contains("--column 'lab2=Lab 2 quiz (70)'"));
+}
+
+#[test]
+fn every_replaced_value_is_listed() {
+    let (_, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
+    assert!(notes.contains("was replaced: Bob Two (3,50 → 7,5).\n"), "{notes}");
+
+    let file = "Student,ID,Section,Lab 2\nA,alice,,2.50\nB,bob,,A-\nD,dave,,4\n";
+    let (_, notes) = fill_text(file, Platform::Canvas, &class(), true);
+    assert!(notes.contains("was replaced: B (A- → 7.5), D (4 → 0).\n"), "{notes}");
 }

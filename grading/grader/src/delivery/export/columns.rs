@@ -1,6 +1,6 @@
 //! Selects the gradebook column for each lab or part.
 
-use labs::error::CliError;
+use anyhow::bail;
 use labs::suggest;
 
 /// The pseudo-part name that refers to the overall total.
@@ -9,98 +9,164 @@ pub(super) const TOTAL: &str = "total";
 /// A column index, and the lab or part whose points go in that column.
 pub(super) type ColumnAssignment = (usize, String);
 
+/// What Moodle writes before an assignment's name.
+const PREFIXES: [&str; 2] = ["assignment:", "aufgabe:"];
+/// What Moodle writes in parentheses after the name of a column with points. Canvas writes a number.
+const SUFFIXES: [&str; 2] = ["real", "punkte"];
+
+/// A column that can receive points.
+pub(super) struct Column {
+    pub(super) index: usize,
+    pub(super) title: String,
+    /// Whether any student has a grade in it.
+    pub(super) is_filled: bool,
+}
+
+impl Column {
+    /// Returns whether this is the column's name, with or without what the platform adds to it.
+    fn is_named(&self, name: &str) -> bool {
+        let title = self.title.to_lowercase();
+        let mut bare = title.as_str();
+        if let Some((before, suffix)) =
+            bare.strip_suffix(')').and_then(|rest| rest.rsplit_once('('))
+            && (suffix.parse::<u64>().is_ok() || SUFFIXES.contains(&suffix))
+        {
+            bare = before;
+        }
+        let without_prefix = PREFIXES.iter().find_map(|prefix| bare.strip_prefix(prefix));
+        let name = without_blanks(name);
+        [&title, bare, without_prefix.unwrap_or(bare)].map(without_blanks).contains(&name)
+    }
+
+    /// Explains why the column is not selected for a part although its name is similar.
+    fn refusal(&self, part: &str) -> String {
+        format!(
+            "`{0}` already contains grades, and its name is only similar. To replace them with the \
+             {part} points, add --column '{part}={1}'",
+            self.title,
+            self.title.replace('\'', "'\\''")
+        )
+    }
+}
+
+fn without_blanks(text: &str) -> String {
+    text.to_lowercase().replace([' ', '-', '_'], "")
+}
+
 /// Matches columns to labs and parts, either by title or according to `requested`, the instructor's
-/// list of `PART=COLUMN` pairs.
+/// list of `PART=COLUMN` pairs. A filled column is selected only by its exact name. Adds a note
+/// about each one that is skipped for that reason.
 ///
 /// # Errors
 /// Returns an error if the column or part is unknown or ambiguous. The message lists the
 /// candidates.
 pub(super) fn choose(
-    titles: &[(usize, String)],
+    columns: &[Column],
     graded_parts: &[String],
     requested: &[String],
-) -> Result<Vec<ColumnAssignment>, CliError> {
-    let format_titles =
-        || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
+    notes: &mut Vec<String>,
+) -> anyhow::Result<Vec<ColumnAssignment>> {
     if requested.is_empty() {
-        let mut assignments: Vec<ColumnAssignment> = Vec::new();
-        for (column, title) in titles {
-            // `Lab 2b` matches lab2b, but not lab2.
-            let Some(part) = graded_parts.iter().find(|part| mentions(title, part)) else {
-                continue;
-            };
-            if let Some((other, _)) = assignments.iter().find(|(_, assigned)| assigned == part) {
-                let other = titles
-                    .iter()
-                    .find(|(column, _)| column == other)
-                    .map_or("", |(_, title)| title);
-                return Err(CliError::usage(format!(
-                    "both `{other}` and `{title}` match {part}. Select one with --column \
-                     '{part}={title}'"
-                )));
-            }
-            assignments.push((*column, part.clone()));
-        }
-        if assignments.is_empty() {
-            let part = graded_parts.first().map_or(TOTAL, String::as_str);
-            return Err(CliError::usage(format!(
-                "no column matches {}. Select one, for example with --column '{part}=NAME'. The \
-                 file contains {}",
-                graded_parts.join(", "),
-                if titles.is_empty() { "no grade columns".to_owned() } else { format_titles() }
-            )));
-        }
-        return Ok(assignments);
+        return match_titles(columns, graded_parts, notes);
     }
-    let mut assignments = Vec::new();
+
+    let mut assignments: Vec<ColumnAssignment> = Vec::new();
     for pair in requested {
         let Some((part, title)) = pair.split_once('=') else {
-            return Err(CliError::usage(format!(
+            bail!(
                 "invalid column `{pair}`; expected PART=COLUMN, for example --column 'lab2=Lab 2'"
-            )));
+            );
         };
         let part = part.trim();
-        let title = title.trim();
-        if part != TOTAL && !graded_parts.iter().any(|name| name == part) {
-            let known_parts: Vec<String> =
-                graded_parts.iter().cloned().chain([TOTAL.to_owned()]).collect();
-            return Err(CliError::usage(suggest::unknown_prefix(part, &known_parts)));
+        let known_parts = [graded_parts, &[TOTAL.to_owned()]].concat();
+        if !known_parts.iter().any(|name| name == part) {
+            bail!(suggest::unknown_prefix(part, &known_parts));
         }
-        let find_columns = |exact: bool| {
-            let is_match = |other: &str| {
-                if exact {
-                    other == title
-                } else {
-                    other.to_lowercase().contains(&title.to_lowercase())
-                }
-            };
-            titles
-                .iter()
-                .filter(|(_, other)| is_match(other))
-                .map(|(column, _)| *column)
-                .collect::<Vec<_>>()
-        };
-        let columns = [find_columns(true), find_columns(false)]
-            .into_iter()
-            .find(|columns| !columns.is_empty())
-            .unwrap_or_default();
-        match columns[..] {
-            [column] => assignments.push((column, part.to_owned())),
-            [] => {
-                return Err(CliError::usage(format!(
-                    "unknown column `{title}`; the file contains {}",
-                    format_titles()
-                )));
-            }
-            _ => {
-                return Err(CliError::usage(format!(
-                    "several columns match `{title}`. Specify one of these full titles: {}",
-                    format_titles()
-                )));
-            }
+
+        let column = find_requested(columns, part, title.trim())?;
+        if assignments.iter().any(|(index, _)| *index == column.index) {
+            bail!("`{}` is selected twice. Remove one --column", column.title);
         }
+        assignments.push((column.index, part.to_owned()));
     }
     Ok(assignments)
+}
+
+fn match_titles(
+    columns: &[Column],
+    graded_parts: &[String],
+    notes: &mut Vec<String>,
+) -> anyhow::Result<Vec<ColumnAssignment>> {
+    let mut assignments = Vec::new();
+    let mut refusals = Vec::new();
+    for part in graded_parts {
+        // `Lab 2b` matches lab2b, but not lab2.
+        let mut matches = Vec::from_iter(columns.iter().filter(|column| {
+            graded_parts.iter().find(|name| mentions(&column.title, name)) == Some(part)
+        }));
+        if matches.iter().any(|column| column.is_named(part)) {
+            matches.retain(|column| column.is_named(part));
+        }
+
+        match matches[..] {
+            [] => {}
+            [column] if column.is_filled && !column.is_named(part) => {
+                refusals.push(column.refusal(part));
+            }
+            [column] => assignments.push((column.index, part.clone())),
+            [first, second, ..] => bail!(
+                "both `{0}` and `{1}` match {part}. Select one with --column '{part}={1}'",
+                first.title,
+                second.title
+            ),
+        }
+    }
+
+    if !assignments.is_empty() {
+        notes.extend(refusals.iter().map(|refusal| format!("{refusal}.")));
+        return Ok(assignments);
+    }
+    let part = graded_parts.first().map_or(TOTAL, String::as_str);
+    let error = format!(
+        "no column matches {}. Select one, for example with --column '{part}=NAME'. The file \
+         contains {}",
+        graded_parts.join(", "),
+        list(columns)
+    );
+    bail!([vec![error], refusals].concat().join(". "))
+}
+
+/// Finds the column that `--column` names for a part.
+fn find_requested<'a>(
+    columns: &'a [Column],
+    part: &str,
+    title: &str,
+) -> anyhow::Result<&'a Column> {
+    let mut matches = Vec::from_iter(columns.iter().filter(|column| column.title == title));
+    if matches.is_empty() {
+        matches.extend(columns.iter().filter(|column| column.is_named(title)));
+    }
+    if matches.is_empty() {
+        let title = title.to_lowercase();
+        matches.extend(columns.iter().filter(|other| other.title.to_lowercase().contains(&title)));
+    }
+
+    match matches[..] {
+        [column] if column.is_filled && !column.is_named(title) => bail!(column.refusal(part)),
+        [column] => Ok(column),
+        [] => bail!("unknown column `{title}`; the file contains {}", list(columns)),
+        _ => bail!(
+            "several columns match `{title}`. Specify one of these full titles: {}",
+            list(columns)
+        ),
+    }
+}
+
+fn list(columns: &[Column]) -> String {
+    if columns.is_empty() {
+        return "no grade columns".to_owned();
+    }
+    Vec::from_iter(columns.iter().map(|column| format!("`{}`", column.title))).join(", ")
 }
 
 /// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)`

@@ -14,15 +14,15 @@
 //! - Canvas writes `EX` for excused students and `N/A` for students who were not given the
 //!   assignment. It also adds non-student rows below the header.
 
-use super::columns::{self, TOTAL};
+use super::columns::{self, Column, TOTAL};
 use super::matching::{Matches, match_people};
 use super::table::Table;
 use crate::delivery::text::sanitize;
-use crate::grades::gradebook::Gradebook;
+use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{format_points, lab};
-use crate::people::{ClassList, Index};
+use crate::people::{ClassList, Index, Person};
 use labs::error::CliError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The platform that exported a gradebook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,51 +87,98 @@ pub fn fill(
     requested: &[String],
     missing_is_zero: bool,
 ) -> Result<FilledGradebook, CliError> {
-    let name = platform.name();
-    let mut table =
-        Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
-            CliError::usage(format!(
-                "not a gradebook exported from {name}. Export it again as CSV, and keep the column \
-                 titles"
-            ))
-        })?;
-    let header_row = title_row(&table, platform).unwrap_or_default();
-    let mut roster_table = table.clone();
-    if let (Platform::Moodle, Some(column)) = (platform, email_column(&table, header_row)) {
-        roster_table.set(header_row, column, "Email address");
-    }
-    let (roster, lines) =
-        ClassList::parse_with_lines(roster_table.text().trim_start_matches('\u{feff}'), None)
-            .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
-    let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
-    let graded = graded_parts(gradebook);
-    let ignored_columns = ignored_column_notes(&table, header_row, platform);
-    let assignments =
-        columns::choose(&grade_columns(&table, header_row, platform), &graded, requested).map_err(
-            |error| CliError {
-                message: [vec![error.message], ignored_columns.clone()].concat().join(". "),
-                ..error
-            },
-        )?;
-    let index = Index::new(&roster.people);
-    let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
-    let comma = table.has_decimal_commas();
-    let mut notes = ignored_columns;
+    let mut sheet = Sheet::read(bytes, platform)?;
+    let mut notes = ignored_column_notes(&sheet.table, sheet.header_row, platform);
+    let chosen = columns::choose(&sheet.columns(), &graded_parts(gradebook), requested, &mut notes);
+    let assignments = chosen.map_err(|error| {
+        CliError::usage([vec![error.to_string()], notes.clone()].concat().join(". "))
+    })?;
+
+    let Matches { rows_by_person, by_name, unmatched } =
+        match_people(&Index::new(&sheet.people), &gradebook.rows);
     for (column, part) in &assignments {
+        notes.extend(sheet.fill_column(*column, part, &rows_by_person, missing_is_zero));
+    }
+
+    let missing = (0..sheet.people.len()).filter(|person| !rows_by_person.contains_key(person));
+    let missing: Vec<String> = missing.map(|person| sheet.name(person)).collect();
+    notes.extend(list_note("Matched only by name, so please check", &by_name));
+    notes.extend(list_note("In the gradebook, but not in the grades", &missing));
+    notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
+    Ok(FilledGradebook {
+        bytes: sheet.table.bytes(),
+        notes: notes.iter().map(|note| sanitize(note)).collect(),
+    })
+}
+
+/// An exported gradebook.
+struct Sheet {
+    platform: Platform,
+    table: Table,
+    header_row: usize,
+    people: Vec<Person>,
+    /// The row of each person.
+    rows: Vec<Option<usize>>,
+}
+
+impl Sheet {
+    fn read(bytes: &[u8], platform: Platform) -> Result<Sheet, CliError> {
+        let Some(table) = Table::read(bytes, |table| title_row(table, platform).is_some()) else {
+            return Err(CliError::usage(format!(
+                "not a gradebook exported from {}. Export it again as CSV, and keep the column \
+                 titles",
+                platform.name()
+            )));
+        };
+        let header_row = title_row(&table, platform).unwrap_or_default();
+
+        let mut roster_table = table.clone();
+        if let (Platform::Moodle, Some(column)) = (platform, email_column(&table, header_row)) {
+            roster_table.set(header_row, column, "Email address");
+        }
+        let (roster, lines) =
+            ClassList::parse_with_lines(roster_table.text().trim_start_matches('\u{feff}'), None)
+                .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
+        let rows = lines.iter().map(|line| table.row_of_line(*line)).collect();
+        Ok(Sheet { platform, table, header_row, people: roster.people, rows })
+    }
+
+    fn name(&self, person: usize) -> String {
+        let Person { id, name, .. } = &self.people[person];
+        if name.is_empty() { id.clone() } else { name.clone() }
+    }
+
+    fn columns(&self) -> Vec<Column> {
+        let mut columns = Vec::new();
+        for (index, title) in grade_columns(&self.table, self.header_row, self.platform) {
+            let mut cells = self.rows.iter().flatten().map(|row| self.table.cell(*row, index));
+            columns.push(Column { index, title, is_filled: cells.any(|cell| is_grade(&cell)) });
+        }
+        columns
+    }
+
+    /// Enters the points for a part. Returns notes, which list every cell that lost its grade or was
+    /// skipped.
+    fn fill_column(
+        &mut self,
+        column: usize,
+        part: &str,
+        rows_by_person: &BTreeMap<usize, &Row>,
+        missing_is_zero: bool,
+    ) -> Vec<String> {
         let scope = if part == TOTAL { "" } else { part };
-        let max_grade = max_accepted_grade(&table, *column, platform);
-        let mut too_high = Vec::new();
-        let title = table.cell(header_row, *column);
+        let max_grade = max_accepted_grade(&self.table, column, self.platform);
+        let separator = if self.table.has_decimal_commas() { "," } else { "." };
+        let [mut replaced, mut too_high, mut ungraded, mut not_submitted, mut excused] =
+            [const { Vec::new() }; 5];
         let mut entered_count = 0;
-        let mut ungraded = Vec::new();
-        let mut excused = Vec::new();
-        let mut not_submitted = Vec::new();
-        for (person, row) in &rows_by_person {
-            let Some(row_index) = rows[*person] else { continue };
+
+        for (person, row) in rows_by_person {
+            let Some(row_index) = self.rows[*person] else { continue };
             let points = row.points(scope);
-            let name = roster.people[*person].name.clone();
-            let name = if name.is_empty() { row.member.id.clone() } else { name };
-            if CANVAS_LOCKED_CELLS.contains(&table.cell(row_index, *column).as_str()) {
+            let name = self.name(*person);
+            let old = self.table.cell(row_index, column);
+            if CANVAS_LOCKED_CELLS.contains(&old.as_str()) {
                 excused.push(name);
             } else if !missing_is_zero && (row.member.submission.is_none() || points.max == 0.0) {
                 not_submitted.push(name);
@@ -140,47 +187,42 @@ pub fn fill(
             } else if points.points > max_grade {
                 too_high.push(format!("{name} ({})", format_points(points.points)));
             } else {
-                let points = format_points(points.points);
-                table.set(
-                    row_index,
-                    *column,
-                    &if comma { points.replace('.', ",") } else { points },
-                );
+                let new = format_points(points.points).replace('.', separator);
+                if is_grade(&old) && parse_grade(&old) != parse_grade(&new) {
+                    replaced.push(format!("{name} ({old} → {new})"));
+                }
+                self.table.set(row_index, column, &new);
                 entered_count += 1;
             }
         }
-        notes.push(format!(
-            "`{title}` now contains the {part} points for {entered_count} of {} people.",
-            roster.people.len()
-        ));
+
+        let mut notes = vec![format!(
+            "`{}` now contains the {part} points for {entered_count} of {} people.",
+            self.table.cell(self.header_row, column),
+            self.people.len()
+        )];
+        notes.extend(list_note("These cells had another value, which was replaced", &replaced));
         let max = rows_by_person.values().map(|row| row.points(scope).max).fold(0.0, f64::max);
-        notes.extend(maximum_note(&table, *column, name, part, max));
-        let skipped = [
+        notes.extend(maximum_note(&self.table, column, self.platform.name(), part, max));
+        for (reason, names) in [
             ("Moodle rejects the whole file if a grade is above 100", too_high),
             ("Not fully graded", ungraded),
             ("No submission", not_submitted),
             ("Excused or not assigned", excused),
-        ];
-        for (reason, names) in skipped {
+        ] {
             notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
         }
+        notes
     }
-    let missing =
-        roster.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
-    let missing: Vec<String> = missing
-        .map(
-            |(_, person)| {
-                if person.name.is_empty() { person.id.clone() } else { person.name.clone() }
-            },
-        )
-        .collect();
-    notes.extend(list_note("Matched only by name, so please check", &by_name));
-    notes.extend(list_note("In the gradebook, but not in the grades", &missing));
-    notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
-    Ok(FilledGradebook {
-        bytes: table.bytes(),
-        notes: notes.iter().map(|note| sanitize(note)).collect(),
-    })
+}
+
+/// Returns whether a cell contains a grade of any kind. Moodle writes `-` for none.
+fn is_grade(cell: &str) -> bool {
+    !["", "-"].contains(&cell.trim()) && !CANVAS_LOCKED_CELLS.contains(&cell)
+}
+
+fn parse_grade(cell: &str) -> Option<f64> {
+    cell.trim().replace(',', ".").parse().ok()
 }
 
 /// Returns a note that lists these people, if there are any.
@@ -262,7 +304,7 @@ fn ignored_column_notes(table: &Table, header_row: usize, platform: Platform) ->
 /// Returns the highest grade that the platform accepts in this column. If the column already
 /// contains a grade above the default limit, the site must have lifted that limit.
 fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
-    let grade = |row| table.cell(row, column).replace(',', ".").parse::<f64>().ok();
+    let grade = |row| parse_grade(&table.cell(row, column));
     let is_unlimited =
         (0..table.row_count()).filter_map(grade).any(|grade| grade > MOODLE_MAX_GRADE);
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
@@ -279,7 +321,7 @@ fn maximum_note(
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
     let cell = table.cell(row, column);
-    let column_max: f64 = cell.replace(',', ".").parse().ok()?;
+    let column_max = parse_grade(&cell)?;
     ((column_max - max).abs() > 0.005).then(|| {
         format!(
             "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the \
