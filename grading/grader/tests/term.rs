@@ -211,10 +211,42 @@ fn a_copy_of_the_solution_is_recognized_in_any_layout() {
             && !kit.is_solution("lab2b", &files)
             && !kit.is_solution("lab9", &files)
     );
+    let text = String::from_utf8_lossy(&kit.reference[ELECTION]);
+    for (changed, is_solution) in [
+        (text.replace("self.heard.clear();", "self.heard /* all */ .clear(); // Later.\n"), true),
+        (text.replace("now: false,\n", "now: false\n").replace("// A new", "/// A new"), true),
+        (text.replace("self.term += 1;", "self.term += 2;"), false),
+        (text.replace("self.config.election_timeout.clone()", "300..=300"), false),
+        (format!("{text}\nfn helper() {{}}"), true),
+        (format!("/* {text} */"), false),
+    ] {
+        assert_ne!(changed, text);
+        let files = Files::from([(ELECTION.to_owned(), changed.into_bytes())]);
+        assert_eq!(kit.is_solution("lab2a", &files), is_solution);
+    }
     assert_eq!(
         [None, Some("lab1"), Some("lab2b")].map(|solved| kit.is_released("lab2a", solved)),
         [false, false, true]
     );
+}
+
+#[test]
+fn a_released_part_is_recognized_next_to_the_stubs_of_later_ones() {
+    let kit = kit();
+    for part in &kit.student_files.parts {
+        let mut files = kit.reference.clone();
+        for code in files.values_mut() {
+            let text = String::from_utf8_lossy(code).into_owned();
+            let mut regions = mutants::regions::find(&text).expect("the markers are valid");
+            regions.retain(|region| region.lab != part.lab);
+            let stubbed = mutants::regions::replace_bodies(&text, &regions, |region, _| {
+                mutants::regions::stub(region)
+            });
+            *code = stubbed.into_bytes();
+        }
+        assert!(kit.is_solution(&part.lab, &files), "{}", part.lab);
+        assert!(!kit.is_solution(&part.lab, &kit.starter), "{}", part.lab);
+    }
 }
 
 #[test]

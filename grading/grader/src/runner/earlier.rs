@@ -151,6 +151,50 @@ pub fn grade_versions<E>(
     Ok(attempts)
 }
 
+/// Like [`grade_versions`]. If one of those versions `is_copy` of a part's released solution, this
+/// also grades the versions that would count without any copies.
+///
+/// # Errors
+/// Returns the first error of `grade`.
+pub fn grade_versions_and_own_work<E>(
+    rubric: &Rubric,
+    members: &[Member],
+    newest: &Attempt,
+    lines: &[Vec<SubmissionTime>],
+    is_copy: impl Fn(&str, &SubmissionTime) -> bool,
+    mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
+) -> Result<Vec<Attempt>, E> {
+    let mut attempts = grade_versions(rubric, members, newest, lines, &mut grade)?;
+    for part in newest.results.parts.keys() {
+        let graded =
+            attempts.iter().chain([newest]).filter(|old| old.results.parts.contains_key(part));
+        let times: Vec<&SubmissionTime> = graded.map(|old| &old.submitted).collect();
+        if !times.iter().any(|version| is_copy(part, version)) {
+            continue;
+        }
+
+        let mut own_lines = lines.to_vec();
+        for line in &mut own_lines {
+            line.retain(|version| !is_copy(part, version));
+        }
+        let last = own_lines.iter().flatten().rev().max_by_key(|version| version.time);
+        let last = if is_copy(part, &newest.submitted) { last } else { Some(&newest.submitted) };
+        let Some(submitted) = last.cloned() else { continue };
+
+        let mut own = Attempt { submitted, results: newest.results.clone() };
+        own.results.parts.retain(|name, _| name == part);
+        if own.submitted != newest.submitted {
+            let Some(results) = grade(&own.submitted, std::slice::from_ref(part))? else {
+                continue;
+            };
+            own.results = results;
+            attempts.push(own.clone());
+        }
+        attempts.extend(grade_versions(rubric, members, &own, &own_lines, &mut grade)?);
+    }
+    Ok(attempts)
+}
+
 /// Whether an attempt from an earlier run is still an earlier version of this submission, with a
 /// time as reliable as its own. `has_same_files` is whether the two are identical.
 pub(super) fn still_applies(

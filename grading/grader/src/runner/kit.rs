@@ -126,24 +126,28 @@ impl Kit {
         position(lab).is_some() && position(lab) <= solved.and_then(position)
     }
 
-    /// Returns whether all functions of a part are the reference solution's, except for whitespace.
+    /// Returns whether a part's files have all functions of the reference solution, ignoring
+    /// comments, layout and the functions of other parts.
     pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
-        let strip_whitespace = |text: &str| text.split_whitespace().collect::<String>();
         let mut comparisons = Vec::new();
         for (path, solution) in
             self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path))
         {
             let solution = String::from_utf8_lossy(solution);
-            let submitted = strip_whitespace(&String::from_utf8_lossy(
-                files.get(path).map_or(&[], Vec::as_slice),
-            ));
+            let submitted = files.get(path).map_or(&[][..], Vec::as_slice);
+            let submitted = bare_code(&String::from_utf8_lossy(submitted));
 
             let regions = mutants::regions::find(&solution).unwrap_or_default();
-            let bodies = regions
-                .iter()
-                .filter(|region| region.lab == lab)
-                .map(|region| region.body(&solution));
-            comparisons.extend(bodies.map(|body| submitted.contains(&strip_whitespace(body))));
+            let other_parts = regions.iter().filter(|region| region.lab != lab);
+            let other_bodies = other_parts.map(|region| bare_code(region.body(&solution)));
+            let other_bodies: Vec<String> = other_bodies.collect();
+
+            for function in mutants::bodies(&solution).unwrap_or_default() {
+                let body = bare_code(&solution[function.bytes]);
+                if !other_bodies.contains(&body) {
+                    comparisons.push(submitted.contains(&body));
+                }
+            }
         }
         !comparisons.is_empty() && !comparisons.contains(&false)
     }
@@ -162,6 +166,12 @@ impl Kit {
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
+}
+
+/// Returns code without comments, and without the characters that a formatter adds or removes.
+fn bare_code(text: &str) -> String {
+    let tokens = fingerprint::tokens(text).unwrap_or_else(|_| text.to_owned());
+    tokens.replace(|ch: char| ch.is_whitespace() || "{},;\\".contains(ch), "")
 }
 
 /// Returns the hash of everything in the kit that can change a result. It is the same in a course
