@@ -5,7 +5,7 @@ use crate::grades::decisions::Verdict;
 use crate::sandbox::Level;
 use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand};
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 
 /// The instructor's command line.
@@ -27,6 +27,13 @@ pub struct Cli {
 pub enum Command {
     /// Create a small example class with solutions, typical bugs and an attempt to cheat.
     Example(ExampleArguments),
+    /// Clone or update the repositories in the class list.
+    #[command(
+        after_help = "Examples:\n  cargo grade clone class\n  cargo grade clone class --url \
+                      'https://git.example.edu/{id}.git'\n\nExit code 0: all clones are up to \
+                      date; 1: some are not, and are listed; 2: invalid arguments or input."
+    )]
+    Clone(CloneArguments),
     /// Grade all submissions in a folder.
     #[command(after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: all \
                       submissions were graded; 1: the kit or the machine is at fault; 2: invalid \
@@ -47,11 +54,14 @@ pub enum Command {
         after_help = "Example:\n  cargo grade adjust alice lab2b +5 --why 'found a bug in the test'"
     )]
     Adjust(AdjustArguments),
-    /// Decide what happens to a submission that was held for review.
+    /// Decide on a held submission, a match with a released solution, or a change that would lower
+    /// a grade.
     #[command(
+        allow_missing_positional = true,
         after_help = "Examples:\n  cargo grade settle alice grade\n  cargo grade settle bob zero \
-                      --why 'copied from the solution'\n\nThe decision applies only to the files \
-                      that were reviewed. A new submission needs a new review."
+                      --why 'copied from the solution'\n  cargo grade settle carol keep --part \
+                      lab2a\n  cargo grade settle --all lower\n\nA decision on a held submission \
+                      applies only to the files that were reviewed."
     )]
     Settle(SettleArguments),
     /// Choose the commit that counts for a part and its time, or dismiss a flag.
@@ -64,7 +74,9 @@ pub enum Command {
     )]
     Choose(ChooseArguments),
     /// Record that students have the solutions up to a part.
-    #[command(after_help = "Example:\n  cargo grade release lab2a\n\nA release cannot be undone.")]
+    #[command(after_help = "Example:\n  cargo grade release lab2a\n\nRun it before you hand out \
+                      the solution: it names the students who still have time. A release cannot \
+                      be undone.")]
     Release(ReleaseArguments),
     /// Show which grades changed between two runs, and why.
     #[command(
@@ -122,6 +134,26 @@ pub struct ExampleArguments {
     /// The folder to create. It must be empty or not exist yet.
     #[arg(long, value_name = "DIR", default_value = "class")]
     pub out: PathBuf,
+}
+
+/// Arguments of `clone`.
+#[derive(Debug, Args)]
+pub struct CloneArguments {
+    /// The folder for the clones.
+    #[arg(value_name = "CLASS", default_value = "class")]
+    pub class: PathBuf,
+    /// The class list, with the columns id and repository [default: class.csv in CLASS].
+    #[arg(long, value_name = "FILE")]
+    pub people: Option<PathBuf>,
+    /// The URL for students who have none in the list. It must contain `{id}` or `{group}`.
+    #[arg(long, value_name = "PATTERN")]
+    pub url: Option<String>,
+    /// Number of repositories to fetch in parallel.
+    #[arg(long, short, value_name = "J", default_value = "8")]
+    pub jobs: NonZeroUsize,
+    /// Time limit for each git command.
+    #[arg(long, value_name = "SECONDS", default_value = "120")]
+    pub timeout: NonZeroU64,
 }
 
 /// Arguments of `show`.
@@ -289,12 +321,15 @@ pub struct RunArguments {
 #[derive(Debug, Args)]
 pub struct SettleArguments {
     /// The student or group, as named in the grades.
-    #[arg(value_name = "STUDENT")]
-    pub student: String,
+    #[arg(value_name = "STUDENT", required_unless_present = "all")]
+    pub student: Option<String>,
     /// The decision.
     #[arg(value_name = "VERDICT", value_enum)]
     pub verdict: Verdict,
-    /// The reason, which is shown to the student.
+    /// Decide for every student who needs such a decision.
+    #[arg(long, conflicts_with = "student")]
+    pub all: bool,
+    /// The reason for zero points in held tests, which is shown to the student.
     #[arg(long = "why", value_name = "REASON")]
     pub reason: Option<String>,
     /// Only this part, for example lab2b. Repeatable.
@@ -306,6 +341,13 @@ pub struct SettleArguments {
     #[command(flatten)]
     #[allow(missing_docs)]
     pub grades: GradesArgument,
+}
+
+impl SettleArguments {
+    /// Returns whether both a student and a part are named.
+    pub(crate) fn is_specific(&self) -> bool {
+        !self.all && !self.part.is_empty()
+    }
 }
 
 /// Arguments of `choose`.

@@ -4,8 +4,8 @@ use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::{
     commands::adjust, commands::archive, commands::checkout, commands::choose, commands::class,
-    commands::diff, commands::example, commands::locked, commands::settle, commands::show,
-    delivery, exam, interview, sandbox, selftest,
+    commands::clone, commands::diff, commands::example, commands::locked, commands::release,
+    commands::settle, commands::show, delivery, exam, interview, sandbox, selftest,
 };
 use labs::error::CliError;
 use std::ffi::OsString;
@@ -25,6 +25,7 @@ fn main() -> ExitCode {
     }
     let result = match Cli::parse().command {
         Command::Example(arguments) => example::main(&arguments),
+        Command::Clone(arguments) => clone::main(&arguments),
         Command::Run(arguments) => class::main(&arguments),
         Command::Show(arguments) => show::main(&arguments),
         Command::Checkout(arguments) => checkout::main(&arguments),
@@ -32,7 +33,7 @@ fn main() -> ExitCode {
         Command::Adjust(arguments) => adjust::main(&arguments),
         Command::Settle(arguments) => settle::main(&arguments),
         Command::Choose(arguments) => choose::main(&arguments),
-        Command::Release(arguments) => class::release(&arguments),
+        Command::Release(arguments) => release::main(&arguments),
         Command::Diff(arguments) => diff::main(&arguments),
         Command::Archive(arguments) => archive::main(&arguments),
         Command::Rehearse(arguments) => archive::rehearse(&arguments),

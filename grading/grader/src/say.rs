@@ -14,3 +14,8 @@ macro_rules! say {
 macro_rules! note {
     ($($all:tt)*) => { eprintln!("note: {}", $crate::delivery::text::single_line(&format!($($all)*))) };
 }
+
+/// Prints a line of progress to standard error.
+macro_rules! progress {
+    ($($all:tt)*) => { eprintln!("{}", $crate::delivery::text::single_line(&format!($($all)*))) };
+}

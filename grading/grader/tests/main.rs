@@ -11,6 +11,7 @@ mod people;
 mod printing;
 mod regrade;
 mod selftest;
+mod solutions;
 mod staff;
 mod support;
 mod term;

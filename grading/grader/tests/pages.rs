@@ -30,12 +30,15 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
     );
     write_grades(&store);
 
+    let [grade, zero] = ["grade", "zero --why REASON"]
+        .map(|words| format!("cargo grade settle a {words} --grades {}", folder.path().display()));
+
     let mut browser = Browser::start();
     let address = |name: &str| folder.path().join(name).display().to_string();
     browser.open(&address("staff.html"));
     assert_eq!(
         browser.eval("[...document.querySelector('tbody tr').cells].map(cell => cell.textContent)"),
-        json!(["<b>A</b> a", "S1", "?", "?", "0", "Why."])
+        json!(["<b>A</b> a", "S1", "?", "?", "0", format!("Why.{grade}{zero}")])
     );
     for order in ["edbca", "cbdea"] {
         browser.click_element("th.number button");
@@ -57,4 +60,10 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
         )),
         true
     );
+
+    browser.resize(400, 800);
+    for page in ["staff.html", "reports/e.html", "class.html"] {
+        browser.open(&address(page));
+        assert_eq!(browser.eval("document.documentElement.scrollWidth <= 400"), true, "{page}");
+    }
 }

@@ -7,8 +7,9 @@ use grader::cli::SettleArguments;
 use grader::cli::{Cli, Command};
 use grader::commands::{diff, settle};
 use grader::grades::decisions::{Decisions, Verdict};
-use grader::grades::gradebook::{Gradebook, Member};
+use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::Status;
+use grader::intake::{Concern, Flag};
 use grader::people::Rubric;
 use grader::{commands::show, grades::summary};
 
@@ -230,4 +231,37 @@ fn the_compiler_is_shown_and_results_without_it_still_hold() {
 
     let gradebook = Gradebook { rows: vec![row], ..Gradebook::default() };
     assert!(grader::page::staff(&gradebook, &[String::new()]).contains("Built with rustc 1.95.0."));
+}
+
+#[test]
+fn pages_show_the_course_and_times_in_its_zone() {
+    let mut ana = row("ana", [Status::Passed, Status::Failed], "two leaders");
+    let message = "Commit ä was rebased on 2026-10-03 12:00 UTC, not 2026-12-01 23:30 UTC.";
+    let flag = Flag { message: message.to_owned(), concern: Concern::Version };
+    ana.member.flags.insert("lab2a".to_owned(), vec![flag]);
+    ana.member.group = "Team 1".to_owned();
+    let rubric = Rubric {
+        name: Some("CS 425".to_owned()),
+        zone: Some("Europe/Berlin".to_owned()),
+        deadlines: [("lab2a".to_owned(), "2026-10-01T21:59Z".parse().expect("a time"))].into(),
+        ..Rubric::default()
+    };
+    let ana = Row::new(ana.member, ana.student, Vec::new(), &rubric);
+
+    let page = grader::page::student(&ana, false);
+    let order = ["CS 425", "due 2026-10-01 23:59 +02:00", "two leaders", "lab2a_01_first"];
+    let positions = order.map(|text| page.find(text).expect(text));
+    assert!(positions.is_sorted(), "{page}");
+
+    let gradebook = Gradebook { rows: vec![ana], rubric, ..Gradebook::default() };
+    let page = grader::page::staff(&gradebook, &[String::new()]);
+    for text in [
+        "CS 425",
+        "lab2a <small>of 12.5",
+        "Team 1",
+        "on 2026-10-03 14:00 +02:00, not 2026-12-02 00:30 +01:00.",
+        "<code>cargo grade choose ana lab2a</code>",
+    ] {
+        assert!(page.contains(text), "{text}: {page}");
+    }
 }

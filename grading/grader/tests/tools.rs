@@ -1,5 +1,6 @@
 //! The tests that need git.
 
+mod clone;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod intake;
 mod real_submissions;
@@ -11,6 +12,11 @@ mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
+        clone::repositories_are_cloned_and_updated_whatever_their_branch,
+        clone::rewritten_history_stays_available,
+        clone::nothing_but_plain_clones_is_touched,
+        clone::urls_are_only_text,
+        clone::a_server_that_wants_a_password_or_hangs_is_listed,
         real_submissions::histories_that_may_hide_work_are_flagged,
         real_submissions::a_class_can_be_a_repository_with_submodules_and_worktrees,
         real_submissions::the_latest_or_the_active_attempt_counts,
@@ -31,6 +37,7 @@ fn main() -> std::process::ExitCode {
         repository_formats::lfs_files_are_found_by_their_hash,
         repository_formats::a_missing_lfs_file_costs_no_points,
     ];
+
     #[cfg(unix)]
     tests.extend(testkit::tests![
         repository::git_does_not_wait_for_a_pipe,

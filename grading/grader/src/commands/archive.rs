@@ -9,7 +9,9 @@ use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
 use crate::commands::{class, diff, staleness};
 use crate::grades::gradebook::{Gradebook, PEOPLE_FILE, RUBRIC_FILE, Row};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::is_selected;
+use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -114,6 +116,10 @@ fn rehearse_stored(
             new.write(&new.path.join(name), &bytes)?;
         }
     }
+    Ledger::default().save(new)?;
+    Ledger::copy(old, new)?;
+    Releases::load(old)?.save(new)?;
+
     let students = old.students()?;
     for student in &students {
         new.save_attempts(&student.id, &old.attempts(&student.id)?)?;

@@ -7,6 +7,7 @@ use crate::commands::{diff, show};
 use crate::dates::{self, ParsedDate};
 use crate::grades::choices::{Choice, Choices, ChosenVersion};
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::ledger::Ledger;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -28,8 +29,9 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let row = show::row(&store, &arguments.student)?;
     let prefix = arguments.part.to_lowercase();
     let first_part = row.student.parts.keys().find(|part| part.starts_with(&prefix));
-    let id = first_part.and_then(|part| row.member.submission_for(part));
-    let student = id.map(|id| store.student(id)).transpose()?.flatten().unwrap_or_default();
+    let id = first_part.map(|part| row.member.usual_submission(&store, part)).transpose()?;
+    let student =
+        id.flatten().map(|id| store.student(&id)).transpose()?.flatten().unwrap_or_default();
     let parts: Vec<String> =
         student.parts.keys().filter(|part| part.starts_with(&prefix)).cloned().collect();
     if parts.is_empty() {
@@ -44,6 +46,7 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
         let version =
             read_version(&store, &student.id, commit, arguments).map_err(CliError::usage)?;
         for part in &parts {
+            allow_lower_points(&store, &student.id, part)?;
             Choices::add(&store, &student.id, part, Choice::Version(version.clone()))?;
         }
         let mut regrade = Regrade::load(&store, std::slice::from_ref(&student))?;
@@ -61,12 +64,27 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
                 members.iter().filter(|member| member.submission_for(part) == Some(&student.id));
             let flags =
                 owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
+            if Choices::load(&store)?.version(&student.id, part).is_some() {
+                allow_lower_points(&store, &student.id, part)?;
+            }
             Choices::add(&store, &student.id, part, Choice::Dismissed(flags))?;
         }
         summary::write(&store)?
     };
     diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Removes a submission's work for a part from the ledger, because staff's choice replaces it.
+fn allow_lower_points(store: &Store, id: &String, part: &str) -> Result<(), CliError> {
+    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+    let mut ledger = Ledger::load(store)?;
+    for member in members.iter().filter(|member| member.submission_for(part) == Some(id)) {
+        if ledger.entries(member, &members).get(part).is_some_and(|entry| entry.submission == *id) {
+            ledger.forget(&member.id, part);
+        }
+    }
+    ledger.save(store)
 }
 
 /// Copies a commit's lab files from the class into the grades folder.

@@ -1,14 +1,16 @@
-//! `cargo grade run`, `rerun`, `release` and `publish`.
+//! `cargo grade run`, `rerun` and `publish`.
 
-use crate::cli::{PublishArguments, ReleaseArguments, RerunArguments, RunArguments};
+use crate::cli::{PublishArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::Regrade;
 use crate::commands::staleness;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::Student;
 use crate::grades::record::is_selected;
+use crate::grades::released::Releases;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
 use crate::intake::{self, ClassContents, Concern, Flag};
@@ -29,8 +31,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Names of a class's optional files.
-const CLASS_LIST: &str = "class.csv";
-const RUBRIC: &str = "rubric.toml";
+pub(super) const CLASS_LIST: &str = "class.csv";
+pub(super) const RUBRIC: &str = "rubric.toml";
 const TIMES: &str = "times.csv";
 
 /// The paths of the class list and the list of times.
@@ -65,7 +67,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
     }
     // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
-    Gradebook::load(&store)?;
+    let previous_grades = Gradebook::load(&store)?;
     let graded_students = store.students()?;
     let mut state = RunState::load(&store)?;
     state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
@@ -91,12 +93,17 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     OriginalTests::from_results(&graded_students).restore(&mut tests);
     let planned_rubric = read_rubric(&tests)?;
     let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
-    let hashes = inspect(&mut contents, &kit, &parts, state.solved.as_deref());
+    // A real run compares every version with the solutions once it is graded.
+    let solved = state.solved.as_deref().filter(|_| arguments.dry_run);
+    let hashes = inspect(&mut contents, &kit, &parts, solved);
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
         dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
         return Ok(ExitCode::SUCCESS);
     }
+
+    // The grades of an earlier kit have no ledger yet.
+    Ledger::record(&store, &previous_grades)?;
 
     // From here on, the grades say that they are incomplete, however this run ends.
     summary::keep_baseline(&store)?;
@@ -104,7 +111,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     state.save(&store)?;
     summary::write(&store)?;
 
-    let mut prepared_kit = PreparedKit::new(kit, options)?;
+    let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
     prepared_kit.restrict_tests(&graded_students);
     let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
     rubric.apart |= arguments.apart;
@@ -121,9 +128,13 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let submissions =
         machines::select_submissions(&arguments.machines, &store, contents.submissions.clone())?;
     let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
+    let [rubric_input, people_input] =
+        [&rubric_path, &files.people].map(|path| path.as_deref().map(staleness::absolute));
     let lists = [(rubric_path, RUBRIC), (files.people, CLASS_LIST), (files.times, TIMES)];
     let lists = lists.map(|(path, name)| path.unwrap_or_else(|| arguments.class.join(name)));
     state.inputs = Inputs::record(&arguments.class, hashes, &lists);
+    state.inputs.rubric = rubric_input;
+    state.inputs.people = people_input;
     state.changes = Changes::default();
     for part in &parts {
         state.plan(
@@ -138,6 +149,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     summary::write(&store)?;
 
     prepared_kit.grade(&store, seeds, &Vec::from_iter(submissions.into_iter().map(Work::New)))?;
+    Releases::compare(&store, &kit)?;
     RunState::finish(&store, &parts)?;
     diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
     Ok(ExitCode::SUCCESS)
@@ -273,22 +285,6 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
         Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
     let before = summary::load_previous(&store)?;
     diff::report(&store, &Regrade::load(&store, &students)?.grade(&store, options)?, &before);
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Runs `release`: records that students have the solutions up to a part.
-pub fn release(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
-    let part = arguments.part.to_lowercase();
-    Kit::discover()?.student_files.position(&part).map_err(CliError::usage)?;
-    let store = Store::create(&arguments.grades.grades)?;
-    let part = store.released()?.unwrap_or_default().max(part);
-    let mut state = RunState::load(&store)?;
-    state.solved = Some(part.clone());
-    state.save(&store)?;
-    say!(
-        "Recorded in {} that the solutions up to {part} are released. Later commands use this.",
-        store.path.display()
-    );
     Ok(ExitCode::SUCCESS)
 }
 

@@ -34,6 +34,7 @@ pub fn print(
         for part in parts {
             member.record_submission(part, &student.person, submission, rubric);
         }
+        member.localize_flags(rubric);
         Some(Row { member, ..Row::default() })
     };
     let rows =

@@ -18,13 +18,14 @@ impl Inputs {
         submissions: BTreeMap<String, String>,
         lists: &[PathBuf],
     ) -> Inputs {
-        // JSON cannot hold a path that is not Unicode.
-        let absolute = |path: &Path| {
-            PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
-        };
         let lists = lists.iter().map(|path| (absolute(path), hash_file(path))).collect();
-        Inputs { class: absolute(class), submissions, lists }
+        Inputs { class: absolute(class), submissions, lists, ..Inputs::default() }
     }
+}
+
+/// Returns the absolute path in Unicode, because JSON can hold no other.
+pub(super) fn absolute(path: &Path) -> PathBuf {
+    PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
 }
 
 fn hash_file(path: &Path) -> Option<String> {

@@ -224,6 +224,12 @@ fn page_for(
         shared_row.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
         shared_row.late.retain(|part, cost| other.late.get(part) == Some(cost));
         shared_row.late_days = None;
+        // Extensions are private, and a member may keep the work of a former team.
+        let Row { member, student, .. } = &mut shared_row;
+        member.timing.retain(|part, timing| other.member.timing.get(part) == Some(timing));
+        student
+            .parts
+            .retain(|part, _| member.submission_for(part) == other.member.submission_for(part));
     }
     let group = &shared_row.member.group;
     shared_row.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };

@@ -40,6 +40,12 @@ impl Store {
         Ok(self.read_json(&format!("attempts/{id}.json"))?.unwrap_or_default())
     }
 
+    /// Reads the results of all versions of a submission.
+    pub(crate) fn versions(&self, id: &str) -> Result<Vec<Student>, CliError> {
+        let earlier = self.attempts(id)?.into_iter().map(|attempt| attempt.results);
+        Ok(self.student(id)?.into_iter().chain(earlier).collect())
+    }
+
     /// Writes the attempts of a submission.
     ///
     /// # Errors

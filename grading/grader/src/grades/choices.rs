@@ -83,6 +83,17 @@ impl Choices {
         }
     }
 
+    /// Returns whether staff have chosen a part's version, or dismissed its solution flag.
+    pub(super) fn accepts_solution(&self, submission: &str, part: &str) -> bool {
+        match self.get(submission, part) {
+            Some(Choice::Version(_)) => true,
+            Some(Choice::Dismissed(flags)) => {
+                flags.iter().any(|flag| matches!(flag.concern, Concern::Solution(_)))
+            }
+            None => false,
+        }
+    }
+
     /// Gives the chosen versions their times, and removes the flags that have been decided.
     pub(super) fn apply(&self, member: &mut Member, student: &Student) {
         for (part, result) in &student.parts {

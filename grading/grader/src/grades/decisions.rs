@@ -14,14 +14,19 @@ use std::collections::BTreeSet;
 /// The file in the grades folder that stores the decisions.
 pub(crate) const FILE: &str = "settled.json";
 
-/// The decision about a submission that was held for review.
+/// What staff can decide with `cargo grade settle`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Verdict {
-    /// Nothing is wrong: run the tests.
+    /// Run the held tests, or count code that matches the released solution.
     Grade,
-    /// Award zero points for the ungraded tests.
+    /// Award zero points for the held tests, or for code that matches the released solution.
     Zero,
+    /// Keep the points that a change would lower.
+    Keep,
+    /// Accept a change that lowers the points.
+    Lower,
 }
 
 /// A decision about one submission.

@@ -4,12 +4,16 @@
 //! members, and students without a submission also get a row. All grade files and tables are
 //! generated from these rows.
 
+use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
+use crate::grades::keep::{self, Kept};
 use crate::grades::late_days::{self, LateDays};
+use crate::grades::ledger::{Entries, Ledger};
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab};
+use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
@@ -21,6 +25,7 @@ use labs::error::CliError;
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 /// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC_FILE: &str = "rubric.json";
@@ -40,6 +45,14 @@ pub struct Row {
     pub late_days: Option<LateDays>,
     /// Why this grade is incomplete or stale.
     pub caveats: Vec<String>,
+    /// The parts for which work that was graded earlier still counts.
+    pub kept: BTreeMap<String, Kept>,
+    /// The parts whose points come from work that may be newer than the released solution.
+    pub after_release: Vec<String>,
+    /// The student's entries in the ledger.
+    pub entries: Entries,
+    /// The rules by which the grade was calculated.
+    pub rubric: Rubric,
 }
 
 /// The grades of a class.
@@ -53,6 +66,46 @@ pub struct Gradebook {
     pub unmatched_adjustments: Vec<Adjustment>,
     /// Why the grades are incomplete or stale, without names.
     pub caveats: Vec<String>,
+    /// The grades folder, for the commands that messages recommend.
+    pub folder: PathBuf,
+}
+
+/// The results of all versions of all submissions, by submission ID.
+#[derive(Clone)]
+struct Results {
+    newest: BTreeMap<String, Student>,
+    attempts: BTreeMap<String, Vec<Attempt>>,
+}
+
+impl Results {
+    fn withhold_matches(&mut self, releases: &Releases, choices: &Choices) {
+        let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
+        for version in self.newest.values_mut().chain(earlier) {
+            releases.withhold(version, choices);
+        }
+    }
+
+    /// Returns a student's grade by the usual rules.
+    fn row(
+        &self,
+        mut member: Member,
+        adjustments: Vec<Adjustment>,
+        choices: &Choices,
+        rubric: &Rubric,
+    ) -> Row {
+        let newest = member.submission.as_ref().and_then(|id| self.newest.get(id));
+        let mut student = newest.cloned().unwrap_or_default();
+        for (part, id) in &member.earlier {
+            let result = self.newest.get(id).and_then(|other| other.parts.get(part)).cloned();
+            student.parts.extend(result.map(|result| (part.clone(), result)));
+            // The combined results no longer correspond to a single submission.
+            student.id.clone_from(&member.id);
+        }
+
+        choices.apply(&mut member, &student);
+        attempts::choose(&mut member, &mut student, &self.attempts, rubric);
+        Row::new(member, student, adjustments, rubric)
+    }
 }
 
 impl Gradebook {
@@ -100,19 +153,15 @@ impl Gradebook {
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
-        let row = |(position, mut member): (usize, Member)| {
-            let mut student = member
-                .submission
-                .as_ref()
-                .and_then(|id| students.get(id))
-                .cloned()
-                .unwrap_or_default();
-            for (part, id) in &member.earlier {
-                let result = students.get(id).and_then(|other| other.parts.get(part)).cloned();
-                student.parts.extend(result.map(|result| (part.clone(), result)));
-                // The combined results no longer correspond to a single submission.
-                student.id.clone_from(&member.id);
-            }
+
+        let ledger = Ledger::load(store)?;
+        let releases = Releases::load(store)?;
+        let unchecked = Results { newest: students, attempts };
+        let mut results = unchecked.clone();
+        results.withhold_matches(&releases, &choices);
+
+        let mut rows = Vec::new();
+        for (position, member) in members.iter().enumerate() {
             // An adjustment refers to a student or to a whole group's submission. If a student and
             // a submission have the same ID, the student takes precedence.
             let is_for_member = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
@@ -124,12 +173,19 @@ impl Gradebook {
             };
             let valid_adjustments =
                 adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
-            let own_adjustments = valid_adjustments.filter(is_for_member).cloned().collect();
-            choices.apply(&mut member, &student);
-            attempts::choose(&mut member, &mut student, &attempts, &rubric);
-            Row::new(member, student, own_adjustments, &rubric)
-        };
-        let mut rows: Vec<Row> = members.into_iter().enumerate().map(row).collect();
+            let own: Vec<Adjustment> = valid_adjustments.filter(is_for_member).cloned().collect();
+
+            let mut row = results.row(member.clone(), own.clone(), &choices, &rubric);
+            row.entries = ledger.entries(member, &members);
+            let mut row = keep::apply(row, &state, &decisions);
+            if releases.has_matches() {
+                releases
+                    .add_flags(&mut row, &unchecked.row(member.clone(), own, &choices, &rubric));
+            }
+            row.after_release = releases.later_parts(&row);
+            rows.push(row);
+        }
+
         let is_counted =
             |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
         let unmatched = adjustments
@@ -141,11 +197,16 @@ impl Gradebook {
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| {
-                row.member.submission.as_ref().is_none_or(|id| students.contains_key(id))
+                row.member.submission.as_ref().is_none_or(|id| results.newest.contains_key(id))
             });
         }
-        let mut gradebook =
-            Gradebook { rows, rubric, unmatched_adjustments: unmatched, caveats: Vec::new() };
+        let mut gradebook = Gradebook {
+            rows,
+            rubric,
+            unmatched_adjustments: unmatched,
+            caveats: Vec::new(),
+            folder: store.path.clone(),
+        };
         state.add_caveats(&mut gradebook);
         Ok(gradebook)
     }
@@ -188,16 +249,23 @@ impl Row {
     /// Calculates a student's grade. Every table, page and export gets its points from such a row.
     pub fn new(
         member: Member,
-        mut student: Student,
+        student: Student,
         adjustments: Vec<Adjustment>,
         rubric: &Rubric,
     ) -> Row {
-        student.apply_rubric(rubric);
-        let late = late_days::penalties(&member, &student, rubric);
-        let late_days = late_days::balance(&member, rubric);
-        let mut row = Row { member, student, adjustments, late, late_days, caveats: Vec::new() };
+        let mut row =
+            Row { member, student, adjustments, rubric: rubric.clone(), ..Row::default() };
+        row.score();
         row.drop_harmless_flags();
+        row.member.localize_flags(rubric);
         row
+    }
+
+    /// Applies the rubric and the late rules to the results.
+    pub(super) fn score(&mut self) {
+        self.student.apply_rubric(&self.rubric);
+        self.late = late_days::penalties(&self.member, &self.student, &self.rubric);
+        self.late_days = late_days::balance(&self.member, &self.rubric);
     }
 
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name
@@ -269,12 +337,14 @@ impl Row {
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
             let description =
                 commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
-            let time = format_time(&jiff::tz::TimeZone::UTC, submitted.time);
+            let time = format_time(&self.rubric.time_zone(), submitted.time);
             Some(format!(
-                "For {part}, {description} of {time} counts, because later work earns no more \
-                 under the late rule."
+                "For {part}, {description} of {time} counts, because later work earns no more."
             ))
         });
+        let kept_parts = self.kept.keys().filter(|part| self.student.parts.contains_key(*part));
+        let kept_notes = kept_parts
+            .map(|part| format!("For {part}, the work that was graded earlier still counts."));
         let adjustments = self.adjustments.iter().map(|adjustment| {
             format!(
                 "{} points for {}: {}",
@@ -284,6 +354,7 @@ impl Row {
             )
         });
         earlier_version_notes
+            .chain(kept_notes)
             .chain(self.lateness())
             .chain(adjustments)
             .chain(self.caveats.clone())

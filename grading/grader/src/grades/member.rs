@@ -145,7 +145,14 @@ impl Member {
         }
     }
 
-    fn forget_timing(&mut self, part: &str) {
+    /// Shows the times in the flags in the course's zone.
+    pub(crate) fn localize_flags(&mut self, rubric: &Rubric) {
+        for flag in self.flags.values_mut().flatten() {
+            flag.localize(&rubric.time_zone());
+        }
+    }
+
+    pub(super) fn forget_timing(&mut self, part: &str) {
         self.late.remove(part);
         self.due.remove(part);
         self.timing.remove(part);
@@ -179,6 +186,17 @@ impl Member {
     /// Returns the submission that counts for a part.
     pub(crate) fn submission_for(&self, part: &str) -> Option<&String> {
         self.earlier.get(part).or(self.submission.as_ref())
+    }
+
+    /// Returns the submission that the last run assigned for a part, even if other work is kept.
+    pub(crate) fn usual_submission(
+        &self,
+        store: &Store,
+        part: &str,
+    ) -> Result<Option<String>, CliError> {
+        let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+        let stored = members.iter().find(|other| other.id == self.id && other.submission.is_some());
+        Ok(stored.unwrap_or(self).submission_for(part).cloned())
     }
 
     /// Returns the student's ID and, if known, name, for messages to instructors.

@@ -18,6 +18,11 @@ use std::path::PathBuf;
 const FILE: &str = "run.json";
 pub(super) const PENDING_REASON: &str = "The latest submission has not been graded yet.";
 
+/// Returns whether these results are placeholders for those that a run has not produced yet.
+pub(crate) fn is_pending(result: &PartResult) -> bool {
+    result.results.iter().any(|test| test.reason.as_deref() == Some(PENDING_REASON))
+}
+
 /// The state of a grades folder. Folders from raftlab 0.3.0 and earlier have the default.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -42,6 +47,12 @@ pub struct Inputs {
     pub submissions: BTreeMap<String, String>,
     /// The hashes of the rubric and the lists; `None` for one that did not exist.
     pub lists: BTreeMap<PathBuf, Option<String>>,
+    /// The rubric, if there was one.
+    #[serde(default)]
+    pub rubric: Option<PathBuf>,
+    /// The class list, if there was one.
+    #[serde(default)]
+    pub people: Option<PathBuf>,
 }
 
 /// The inputs that differ from those of the last run.

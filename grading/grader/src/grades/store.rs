@@ -4,6 +4,8 @@
 //! students/alice.json    all results of one student
 //! attempts/alice.json    the results of versions that may count instead, because they were handed in earlier
 //! taken/HASH/            the student files of one submission, as they were graded
+//! ledger.json            the work that counts for each student and part
+//! released.json          when solutions were released, and which versions match them
 //! run.json               what the runs set out to grade, and which solutions are released
 //! grades.csv, grades.json, staff.html, class.html, reports/alice.html    generated from the students' files
 //! ```

@@ -3,6 +3,7 @@
 
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::late_days::{self, LateDays};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::{
     FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs,
 };
@@ -69,12 +70,13 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
     rows.iter().map(unique_name).collect()
 }
 
-/// Writes `grades.json`, `grades.csv` and the pages. Returns the grades.
+/// Writes the ledger, `grades.json`, `grades.csv` and the pages. Returns the grades.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     let gradebook = Gradebook::load(store)?;
+    Ledger::record(store, &gradebook)?;
     let grades = Grades {
         format: FORMAT_VERSION,
         caveats: gradebook.caveats.clone(),
@@ -197,8 +199,7 @@ fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
     let row = |graded: StudentGrades| {
         let StudentGrades { member, points, adjustments, late_days, caveats, parts } = graded;
         let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
-        let mut row =
-            Row { member, student, adjustments, late: BTreeMap::new(), late_days, caveats };
+        let mut row = Row { member, student, adjustments, late_days, caveats, ..Row::default() };
         for part in row.member.late.keys() {
             let penalty =
                 points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
@@ -279,7 +280,7 @@ pub(crate) fn warn(gradebook: &Gradebook) {
 /// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, gradebook: &Gradebook) {
     say!("{}", table(gradebook).trim_end_matches('\n'));
-    for note in &gradebook.time_notes() {
+    for note in gradebook.time_notes().into_iter().chain(gradebook.release_note()) {
         say!("\n{note}");
     }
     warn(gradebook);

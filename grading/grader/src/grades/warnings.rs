@@ -2,6 +2,7 @@
 
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing};
+use crate::grades::questions::Question;
 use crate::grades::record::{Points, format_points, lab};
 use crate::grades::run_state::{PENDING_REASON, RunState};
 use crate::intake::{Concern, TimeSource};
@@ -37,19 +38,40 @@ impl Gradebook {
         let mut notes = Vec::new();
         for row in &self.rows {
             let name = one_line(&row.member.display_name());
-            notes.extend(
-                row.flag_messages()
-                    .iter()
-                    .map(|message| format!("{name} needs a decision on {message}")),
-            );
+            for Question { message, commands } in self.flag_questions(row) {
+                let commands = commands.join("` or `");
+                notes.push(format!("{name} needs a decision on {message} Run `{commands}`."));
+            }
         }
-        if !notes.is_empty() {
+
+        let flags = self.rows.iter().flat_map(|row| row.member.flags.values().flatten());
+        if flags.filter(|flag| flag.concern == Concern::Lower).count() > 1 {
             notes.push(
-                "To decide, see `cargo grade choose --help`. Until then, the usual rules apply."
+                "No points are lowered until you decide. To decide for all students, replace the \
+                 student with --all."
                     .to_owned(),
             );
         }
         notes
+    }
+
+    /// Returns a note about the work that may be newer than a released solution.
+    pub fn release_note(&self) -> Option<String> {
+        let mut names = Vec::new();
+        for row in self.rows.iter().filter(|row| !row.after_release.is_empty()) {
+            names.push(format!(
+                "{} of {}",
+                row.after_release.join(", "),
+                row.member.display_name()
+            ));
+        }
+        (!names.is_empty()).then(|| {
+            format!(
+                "This work was first seen after its solution was released, and keeps its points: \
+                 {}.",
+                one_line(&names.join("; "))
+            )
+        })
     }
 
     /// Returns a note about late submissions for which no penalty was applied, because the platform
@@ -112,16 +134,8 @@ impl Row {
 
     /// Returns the message of each flag, with the parts that it concerns.
     pub fn flag_messages(&self) -> Vec<String> {
-        let mut parts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (part, flags) in &self.member.flags {
-            for flag in flags {
-                parts.entry(&flag.message).or_default().push(part);
-            }
-        }
-        parts
-            .into_iter()
-            .map(|(message, parts)| format!("{}: {message}", parts.join(", ")))
-            .collect()
+        let flags = self.grouped_flags().into_iter();
+        flags.map(|(flag, parts)| format!("{}: {}", parts.join(", "), flag.message)).collect()
     }
 
     /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can

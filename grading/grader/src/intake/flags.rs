@@ -7,13 +7,17 @@ use super::git::RepositoryError;
 use super::names::display_name;
 use super::repository::{Change, Repository};
 use super::{Submission, lfs};
+use crate::people;
 use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::{Offset, TimeZone};
 use labs::student_files::{OWN_CORE, StudentFiles};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Maximum number of branches to examine.
 const MAX_BRANCHES: usize = 50;
+const TIME_FORMAT: &str = "%Y-%m-%d %H:%M UTC";
 
 /// Something about a submission that staff should decide.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,14 +42,38 @@ pub enum Concern {
         /// The time that counts.
         recorded: Timestamp,
     },
-    /// The code of this part is the released solution.
+    /// The newest code of this part is the released solution. Only a dry run and the grades of kit
+    /// 0.4.0 have this flag.
     Solution(String),
+    /// A version earns nothing because it matches the released solution.
+    Match,
+    /// A change would lower the points, so the earlier work still counts.
+    Lower,
+    /// The newest work is held for review, so the earlier work still counts.
+    Held,
 }
 
 impl Flag {
     /// Whether earlier commits may exist that cannot be read.
     pub(crate) fn is_about_missing_history(&self) -> bool {
         matches!(self.concern, Concern::Time { claimed: None, .. })
+    }
+
+    /// Converts the times in the message to a zone. Stored messages use UTC, so that a dismissed
+    /// flag stays the same if the course's zone changes.
+    pub(crate) fn localize(&mut self, zone: &TimeZone) {
+        let mut message = String::new();
+        for piece in self.message.split_inclusive(" UTC") {
+            let start = piece.len().saturating_sub("2026-10-01 23:59 UTC".len());
+            let (before, end) = piece.split_at_checked(start).unwrap_or((piece, ""));
+            match DateTime::strptime(TIME_FORMAT, end)
+                .and_then(|time| Offset::UTC.to_timestamp(time))
+            {
+                Ok(time) => message += &format!("{before}{}", people::format_time(zone, time)),
+                Err(_) => message += piece,
+            }
+        }
+        self.message = message;
     }
 
     pub(super) fn version(message: String) -> Flag {
@@ -58,7 +86,7 @@ impl Flag {
 }
 
 fn format_time(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%d %H:%M UTC").to_string()
+    time.strftime(TIME_FORMAT).to_string()
 }
 
 /// Returns the flags for a repository's history. Those about times matter only if they span a

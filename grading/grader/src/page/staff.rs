@@ -1,70 +1,140 @@
-//! The staff's page: every student's points and late days, and what needs a decision.
+//! The staff's page: what needs a decision, and every student's points, team and extensions.
 
 use super::{caveats, page_with_script};
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::late_days;
-use crate::grades::record::{Status, labs};
+use crate::grades::record::{Points, format_points, lab};
 use crate::html::Html;
-use std::collections::BTreeSet;
+use crate::people::format_time;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A column between the students' names and the decisions.
+struct Column {
+    title: String,
+    /// The maximum points, if the column has points.
+    max: Option<f64>,
+    class: &'static str,
+    /// One cell per student.
+    cells: Vec<String>,
+}
+
+impl Column {
+    fn new(
+        title: &str,
+        class: &'static str,
+        rows: &[Row],
+        cell: impl Fn(&Row) -> String,
+    ) -> Column {
+        Column { title: title.to_owned(), max: None, class, cells: rows.iter().map(cell).collect() }
+    }
+
+    /// Returns the column for a part or a lab. An empty name stands for the total.
+    fn points(name: &str, rows: &[Row]) -> Column {
+        let title = if name.is_empty() { "total" } else { name };
+        let column = Column::new(title, "number", rows, |row| match row.points(name) {
+            points if points == Points::default() => String::new(),
+            points => points.format_short(),
+        });
+        Column { max: rows.iter().map(|row| row.points(name).max).reduce(f64::max), ..column }
+    }
+
+    fn heading(&self) -> Html {
+        let max = self.max.map(|max| html!(" <small>of {}</small>", format_points(max)));
+        let max = max.unwrap_or_default();
+        html!("<th class=\"{}\"><button>{}{}</button></th>", self.class, &self.title, max)
+    }
+
+    /// A narrow window shows the title in each cell.
+    fn cell(&self, index: usize) -> Html {
+        let text = &self.cells[index];
+        html!("<td class=\"{}\" data-title=\"{}\">{}</td>", self.class, &self.title, text)
+    }
+}
 
 /// Returns the page. `links` has the address of each row's report.
 pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let rows = &gradebook.rows;
-    let labs = labs(rows.iter().map(|row| &row.student));
-    let has_budget = rows.iter().any(|row| row.late_days.is_some());
-
-    let title =
-        |class: &str, text: &str| html!("<th class=\"{}\"><button>{}</button></th>", class, text);
-    let numeric_titles = labs
-        .iter()
-        .copied()
-        .chain(["total", "days late"])
-        .chain(has_budget.then_some("late days left"));
-    let mut titles: Html = ["student", "section"].into_iter().map(|text| title("", text)).collect();
-    titles += numeric_titles.map(|text| title("number", text)).collect();
-    titles += title("", "needs a decision");
+    let columns = columns(rows);
+    let (open, others): (Vec<usize>, Vec<usize>) =
+        (0..rows.len()).partition(|index| !gradebook.questions(&rows[*index]).is_empty());
 
     let mut lines = Html::default();
-    let mut open_count = 0;
-    for (row, link) in rows.iter().zip(links) {
-        let member = &row.member;
-        let points = labs.iter().chain(&[""]).map(|lab| row.points(lab));
-        let points = points.map(|points| {
-            if points == Default::default() { String::new() } else { points.format_short() }
-        });
-        let days_left =
-            row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string());
-        let days_late = late_days::total(member, &gradebook.rubric).to_string();
-        let numbers = points.chain([days_late]).chain(has_budget.then_some(days_left));
-        let decisions = decisions(row, gradebook);
-        open_count += usize::from(!decisions.is_empty());
+    for &index in open.iter().chain(&others) {
+        let member = &rows[index].member;
         lines += html!(
-            "<tr><td><a href=\"{}\">{}</a> <span \
-             class=\"soft\">{}</span></td><td>{}</td>{}<td>{}</td></tr>\n",
-            link,
+            "<tr><td><a href=\"{}\">{}</a> <span class=\"soft\">{}</span></td>{}<td>{}</td></tr>\n",
+            &links[index],
             member.name_or_id(),
             if member.name_or_id() == member.id { "" } else { &member.id },
-            &member.section,
-            numbers.map(|number| html!("<td class=\"number\">{}</td>", number)).collect::<Html>(),
-            decisions.iter().map(|decision| html!("<div>{}</div>", decision)).collect::<Html>()
+            columns.iter().map(|column| column.cell(index)).collect::<Html>(),
+            decisions(&rows[index], gradebook)
         );
     }
 
+    let course = gradebook.rubric.name.as_ref();
+    let title =
+        course.map_or("Grades for staff".to_owned(), |name| format!("{name}: grades for staff"));
     let body = html!(
-        "<h1>Grades for staff</h1>\n{}<p>Decisions needed: {} of {} students. Use <code>cargo \
-         grade settle</code> for ungraded tests, and <code>cargo grade choose</code> for commits \
-         and times.</p>\n<p class=\"soft\">Do not share this page. Points include hidden tests, \
-         late penalties and adjustments; ? marks ungraded tests. Click a title to sort.</p>\n\
-         <table class=\"staff\">\n<thead><tr>{}</tr></thead>\n<tbody>\n{}</tbody>\n</table>\n\
-         {}",
+        "<h1>{}</h1>\n{}<p>Decisions needed: {} of {} students.</p>\n<p class=\"soft\">Do not \
+         share this page. Points include hidden tests, late penalties and adjustments; ? marks \
+         ungraded tests. Click a title to sort.</p>\n<table class=\"staff\">\n<thead><tr><th>\
+         <button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
+         </thead>\n<tbody>\n{}</tbody>\n</table>\n{}",
+        &title,
         caveats(&gradebook.caveats),
-        open_count,
+        open.len(),
         rows.len(),
-        titles,
+        columns.iter().map(Column::heading).collect::<Html>(),
         lines,
         compilers(rows)
     );
-    page_with_script("Grades for staff", body, Some(include_str!("sort.js")))
+    page_with_script(&title, body, Some(include_str!("sort.js")))
+}
+
+/// Returns the columns in which any student has an entry.
+fn columns(rows: &[Row]) -> Vec<Column> {
+    let mut columns = vec![
+        Column::new("section", "", rows, |row| row.member.section.clone()),
+        Column::new("team", "", rows, |row| row.member.group.clone()),
+    ];
+
+    let parts = BTreeSet::from_iter(rows.iter().flat_map(|row| row.student.parts.keys()));
+    for parts in Vec::from_iter(parts).chunk_by(|left, right| lab(left) == lab(right)) {
+        columns.extend(parts.iter().map(|part| Column::points(part, rows)));
+        if parts.len() > 1 {
+            columns.push(Column { class: "number sum", ..Column::points(lab(parts[0]), rows) });
+        }
+    }
+
+    columns.extend([
+        Column { class: "number sum", ..Column::points("", rows) },
+        Column::new("days late", "number", rows, |row| {
+            late_days::total(&row.member, &row.rubric).to_string()
+        }),
+        Column::new("late days left", "number", rows, |row| {
+            row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string())
+        }),
+        Column::new("extensions", "", rows, extensions),
+    ]);
+    columns.retain(|column| column.cells.iter().any(|cell| !cell.is_empty()));
+    columns
+}
+
+fn extensions(row: &Row) -> String {
+    let mut parts: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for (part, timing) in &row.member.timing {
+        if timing.due.duration_since(timing.deadline) > row.rubric.grace {
+            parts.entry(timing.due).or_default().push(part);
+        }
+    }
+
+    let mut clauses = Vec::new();
+    for (due, parts) in parts {
+        let time = format_time(&row.rubric.time_zone(), due);
+        clauses.push(format!("{} until {time}", parts.join(", ")));
+    }
+    clauses.extend(row.member.own_late_days.map(|days| format!("{days} late days")));
+    clauses.join("; ")
 }
 
 /// Returns a paragraph that names the compilers, if they were recorded.
@@ -78,29 +148,43 @@ fn compilers(rows: &[Row]) -> Html {
     html!("<p class=\"soft\">Built with {}.</p>\n", Vec::from_iter(versions).join(", "))
 }
 
-fn decisions(row: &Row, gradebook: &Gradebook) -> BTreeSet<String> {
-    let member = &row.member;
-    let ungraded = row
-        .student
-        .results()
-        .filter(|result| result.status == Status::NotGraded && result.counts());
-    let mut decisions: BTreeSet<String> =
-        ungraded.filter_map(|result| result.reason.clone()).collect();
-    decisions.extend([row.flag_messages(), row.range_warnings()].concat());
-    decisions
-        .extend(row.caveats.iter().filter(|caveat| !gradebook.caveats.contains(caveat)).cloned());
-    for (applies, message) in [
-        (member.submission.is_none(), "Nothing was submitted."),
-        (
-            member.late.values().any(Option::is_none),
-            "Late by an unknown time, so nothing is deducted.",
-        ),
-        (
-            member.timing.values().any(|timing| timing.submitted.is_none()),
-            "No submission time is known.",
-        ),
-    ] {
-        decisions.extend(applies.then(|| message.to_owned()));
+/// Returns a student's questions with their commands, and then the notes.
+fn decisions(row: &Row, gradebook: &Gradebook) -> Html {
+    let mut cell = Html::default();
+    for question in gradebook.questions(row) {
+        let commands = question.commands.iter().map(|command| html!("<code>{}</code>", command));
+        cell += html!(
+            "<div class=\"question\">{}{}</div>",
+            &question.message,
+            commands.collect::<Html>()
+        );
     }
-    decisions
+    for note in notes(row, gradebook) {
+        cell += html!("<div class=\"soft\">{}</div>", note);
+    }
+    cell
+}
+
+fn notes(row: &Row, gradebook: &Gradebook) -> Vec<String> {
+    let member = &row.member;
+    let mut notes = row.range_warnings();
+    notes.extend(row.caveats.iter().filter(|caveat| !gradebook.caveats.contains(caveat)).cloned());
+    for part in row.kept.keys() {
+        let submission = member.submission_for(part).map_or("", String::as_str);
+        notes.push(format!("{part}: the earlier work in {submission} still counts."));
+    }
+    for part in &row.after_release {
+        notes.push(format!("{part}: first seen after the solution was released."));
+    }
+
+    if member.submission.is_none() {
+        notes.push("Nothing was submitted.".to_owned());
+    }
+    if member.late.values().any(Option::is_none) {
+        notes.push("Late by an unknown time, so nothing is deducted.".to_owned());
+    }
+    if member.timing.values().any(|timing| timing.submitted.is_none()) {
+        notes.push("No submission time is known.".to_owned());
+    }
+    notes
 }

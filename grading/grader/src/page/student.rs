@@ -1,23 +1,25 @@
-//! A student's page: their points and, for each test that did not pass, the report that their own
-//! kit would print.
+//! A student's page: the course, their deadlines and points, the report that their own kit would
+//! print for each test that did not pass, and then all results.
 
 use super::{caveats, page};
 use crate::grades::gradebook::Row;
-use crate::grades::record::{Status, Student, TestResult, format_points, labs};
+use crate::grades::record::{PartResult, Status, Student, TestResult, format_points, labs};
 use crate::html::Html;
+use crate::people::format_time;
+use std::collections::BTreeMap;
 
 /// Returns the page.
 pub fn student(row: &Row, has_hidden_tests: bool) -> String {
-    let student = &row.student;
     let name = row.member.name_or_id();
-    let points = labs([student]).into_iter().enumerate().map(|(index, lab)| {
-        let points = row.points(lab).format_long();
-        // Only the number is bold.
-        let (number, rest) = points.split_at(points.find([' ', ',']).unwrap_or(points.len()));
-        html!("{}{}: <b>{}</b>{}", if index == 0 { "" } else { " · " }, lab, number, rest)
-    });
-    let mut body = html!("<h1>{}</h1>\n<p>{}</p>\n", name, points.collect::<Html>());
+    let course = row.rubric.name.as_ref().map(|course| html!("<p class=\"soft\">{}</p>\n", course));
+    let mut body = html!("{}<h1>{}</h1>\n", course.unwrap_or_default(), name);
+    body += deadlines(row);
+    body += html!("<p>{}</p>\n", lab_points(row));
     body += caveats(&row.caveats);
+
+    let shared = shared_problems(&row.student);
+    body += problems(&row.student, &shared);
+
     let mut notes = row.remarks();
     notes.retain(|note| !row.caveats.contains(note));
     if has_hidden_tests {
@@ -26,55 +28,103 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
                 .to_owned(),
         );
     }
-    for note in notes {
-        body += html!("<p>{}</p>\n", note);
+    if !notes.is_empty() {
+        body += html!("<h2>Notes</h2>\n");
+        body += notes.iter().map(|note| html!("<p>{}</p>\n", note)).collect();
     }
 
-    let shared = shared_problems(student);
+    for (name, part) in &row.student.parts {
+        body += html!("<h2>{}: {}</h2>\n", name, row.points(name).format_long());
+        body += results(part, &shared);
+    }
+    page(&format!("{name}: grades"), body)
+}
+
+/// Says when each part was due, and when the work that counts was handed in.
+fn deadlines(row: &Row) -> Html {
+    let mut parts: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for part in row.student.parts.keys() {
+        let timing = row.member.timing.get(part);
+        let due = timing.map(|timing| timing.due).or(row.member.course_deadline(part, &row.rubric));
+        let submitted = timing.and_then(|timing| timing.submitted.as_ref());
+        if let Some(due) = due {
+            parts.entry((due, submitted.map(|submitted| submitted.time))).or_default().push(part);
+        }
+    }
+
+    let zone = row.rubric.time_zone();
+    let mut lines = Html::default();
+    for ((due, submitted), parts) in parts {
+        let submitted = submitted.map(|time| format!(", handed in {}", format_time(&zone, time)));
+        lines += html!(
+            "<p class=\"soft\">{}: due {}{}</p>\n",
+            parts.join(", "),
+            format_time(&zone, due),
+            submitted.unwrap_or_default()
+        );
+    }
+    lines
+}
+
+fn lab_points(row: &Row) -> Html {
+    let mut line = Html::default();
+    for (index, lab) in labs([&row.student]).into_iter().enumerate() {
+        let points = row.points(lab).format_long();
+        // Only the number is bold.
+        let (number, rest) = points.split_at(points.find([' ', ',']).unwrap_or(points.len()));
+        line += html!("{}{}: <b>{}</b>{}", if index == 0 { "" } else { " · " }, lab, number, rest);
+    }
+    line
+}
+
+/// Explains the tests that did not pass: first the problems that several share, then the others.
+fn problems(student: &Student, shared: &[&TestResult]) -> Html {
+    let mut html = Html::default();
     for (index, result) in shared.iter().enumerate() {
         let count = student.results().filter(|other| is_same_problem(result, other)).count();
-        body += html!(
+        html += html!(
             "<h2 id=\"problem-{0}\">Problem {0}, which affects {1} tests</h2>\n",
             index + 1,
             count
         );
-        body += match &result.report {
+        html += match &result.report {
             Some(report) => html!("<pre>{}</pre>\n", report),
             None => html!("<p>{}</p>\n", result.reason.as_deref().unwrap_or_default()),
         };
     }
 
-    let first_problem = student.first_problem().map(|result| &result.test);
-    for (name, part) in &student.parts {
-        body += html!(
-            "<h2>{}: {}</h2>\n<table class=\"tests\">\n",
-            name,
-            row.points(name).format_long()
-        );
-        body += html!(
-            "<tr><th>test</th><th class=\"state\">result</th><th \
-             class=\"number\">points</th></tr>\n"
-        );
-        for result in &part.results {
-            let problem = shared.iter().position(|other| is_same_problem(result, other));
-            body += test_row(result, problem);
-            if problem.is_none() {
-                body += explanation(result, first_problem == Some(&result.test));
-            }
-        }
-        let seeds = part.conditions.seeds;
-        let compiler = &part.conditions.compiler;
-        body += html!(
-            "</table>\n<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first \
-             failure. Kit {}, sandbox {}{}.</p>\n",
-            seeds.first,
-            seeds.first + seeds.count - 1,
-            &part.conditions.kit,
-            &part.conditions.sandbox,
-            if compiler.is_empty() { String::new() } else { format!(", {compiler}") }
-        );
+    let mut others = Vec::from_iter(student.results().filter(|test| test.status != Status::Passed));
+    others.retain(|result| !shared.iter().any(|other| is_same_problem(result, other)));
+    if !others.is_empty() {
+        html += html!("<h2>Tests that did not pass</h2>\n");
     }
-    page(&format!("{name}: grades"), body)
+    let first_problem = student.first_problem().map(|result| &result.test);
+    for result in others {
+        html += explanation(result, first_problem == Some(&result.test));
+    }
+    html
+}
+
+/// Returns the table of a part's results, and how they were produced.
+fn results(part: &PartResult, shared: &[&TestResult]) -> Html {
+    let mut rows = Html::default();
+    for result in &part.results {
+        rows += test_row(result, shared.iter().position(|other| is_same_problem(result, other)));
+    }
+
+    let seeds = part.conditions.seeds;
+    let compiler = &part.conditions.compiler;
+    html!(
+        "<table class=\"tests\">\n<tr><th>test</th><th class=\"state\">result</th><th \
+         class=\"number\">points</th></tr>\n{}</table>\n<p class=\"soft\">Each test ran with seeds \
+         {} to {}, stopping at the first failure. Kit {}, sandbox {}{}.</p>\n",
+        rows,
+        seeds.first,
+        seeds.first + seeds.count - 1,
+        &part.conditions.kit,
+        &part.conditions.sandbox,
+        if compiler.is_empty() { String::new() } else { format!(", {compiler}") }
+    )
 }
 
 /// Whether two tests did not even run, for the same reason, such as a compile error.
@@ -105,32 +155,31 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
         Status::Failed => format!("0 of {}", format_points(result.worth)),
         Status::NotGraded => format!("? of {}", format_points(result.worth)),
     };
+    let remark = match shared_problem {
+        Some(index) => html!(" <a href=\"#problem-{0}\">problem {0}</a>", index + 1),
+        None if result.status != Status::Passed => html!(" <a href=\"#{}\">why</a>", &result.test),
+        None if result.on_reference => html!(
+            "<p>This test passed with the reference Raft instead of your own, and counts as \
+             passed.</p>"
+        ),
+        None => Html::default(),
+    };
+
     html!(
         "<tr><td><code>{}</code>{}</td><td class=\"state {}\">{}</td><td \
          class=\"number\">{}</td></tr>\n",
         &result.test,
-        shared_problem
-            .map(|index| html!(" <a href=\"#problem-{0}\">problem {0}</a>", index + 1))
-            .unwrap_or_default(),
+        remark,
         class,
         label,
         points
     )
 }
 
-/// Returns a row that explains a result. It spans all columns, because a report's table of events
-/// needs the width.
+/// Explains why a test did not pass.
 fn explanation(result: &TestResult, is_expanded: bool) -> Html {
-    let mut cell = Html::default();
-    if result.status == Status::Passed && !result.on_reference {
-        return cell;
-    }
-    if result.on_reference {
-        cell += html!(
-            "<p>This test passed with the reference Raft instead of your own, and counts as \
-             passed.</p>"
-        );
-    }
+    let class = if result.status == Status::Failed { "failed" } else { "not-graded" };
+    let mut cell = html!("<code class=\"{}\">{}</code>", class, &result.test);
     if let Some(reason) = &result.reason {
         cell += html!("<p>{}</p>", reason);
     }
@@ -145,5 +194,5 @@ fn explanation(result: &TestResult, is_expanded: bool) -> Html {
     if let Some(command) = result.replay_command() {
         cell += html!("<p>To reproduce it, run <code>{}</code></p>", command);
     }
-    html!("<tr class=\"explanation\"><td colspan=\"3\">{}</td></tr>\n", cell)
+    html!("<div class=\"explanation\" id=\"{}\">{}</div>\n", &result.test, cell)
 }

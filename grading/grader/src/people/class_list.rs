@@ -20,6 +20,8 @@ pub struct Person {
     pub email: String,
     /// The person's section; empty if none.
     pub section: String,
+    /// The URL of the person's repository; empty if the list does not give one.
+    pub repository: String,
     /// The team that the person submits with. Empty if there is none, or if it is unclear which of
     /// several groups is the team.
     pub group: String,
@@ -62,6 +64,19 @@ const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 const MAX_ROWS_ABOVE_TITLES: usize = 30;
 /// Rows in Canvas exports that are not students.
 const NON_STUDENT_ROWS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"];
+/// The titles of the column with the repositories, least ambiguous first. The first is GitHub
+/// Classroom's.
+const REPOSITORY_TITLES: [&str; 9] = [
+    "studentrepositoryurl",
+    "repositoryurl",
+    "repourl",
+    "cloneurl",
+    "giturl",
+    "repository",
+    "repo",
+    "git",
+    "url",
+];
 /// Labels of summary rows below a table.
 const SUMMARY_LABELS: [&str; 4] = ["total", "sum", "average", "count"];
 
@@ -82,6 +97,13 @@ impl ClassList {
             *note = format!("{name}: {note}");
         }
         Ok(roster)
+    }
+
+    /// Reads the people in the file, without their deadlines.
+    pub(crate) fn load_people(path: &Path) -> anyhow::Result<Vec<Person>> {
+        let (text, name) = super::read(path)?;
+        let result = ClassList::parse_with_lines(&text, None);
+        Ok(result.map_err(|error| anyhow!("{name}{error:#}"))?.0.people)
     }
 
     /// Parses the text of the file.
@@ -178,6 +200,7 @@ impl ClassList {
 pub(super) struct Table {
     delimiter: u8,
     columns: Columns,
+    repository_column: Option<usize>,
     /// The line number of the header row.
     line: u64,
     pub(super) titles: StringRecord,
@@ -187,7 +210,9 @@ pub(super) struct Table {
 impl Table {
     /// Returns the person in a row; `None` if the row is empty or a summary below the table.
     pub(super) fn person(&self, row: &StringRecord) -> anyhow::Result<Option<Person>> {
-        parse_person(&self.columns, row, self.rows.last() == Some(row))
+        let person = parse_person(&self.columns, row, self.rows.last() == Some(row))?;
+        let url = self.repository_column.and_then(|column| row.get(column)).unwrap_or_default();
+        Ok(person.map(|person| Person { repository: cells::clean(url), ..person }))
     }
 
     pub(super) fn read(text: &str) -> anyhow::Result<Table> {
@@ -265,7 +290,10 @@ impl Table {
                  one"
             );
         }
-        Ok(Some(Table { delimiter, columns, line, titles, rows }))
+        let repository_column = REPOSITORY_TITLES
+            .iter()
+            .find_map(|title| titles.iter().position(|cell| fuzzy_key(cell) == *title));
+        Ok(Some(Table { delimiter, columns, repository_column, line, titles, rows }))
     }
 }
 

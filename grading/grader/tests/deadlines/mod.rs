@@ -2,6 +2,7 @@
 
 mod due;
 mod properties;
+mod settled;
 mod times;
 mod versions;
 

@@ -11,7 +11,7 @@ pub(super) type ColumnAssignment = (usize, String);
 
 /// What Moodle writes before an assignment's name.
 const PREFIXES: [&str; 2] = ["assignment:", "aufgabe:"];
-/// What Moodle writes in parentheses after the name of a column with points. Canvas writes a number.
+/// What Moodle writes in parentheses after a column with points. Canvas writes a number.
 const SUFFIXES: [&str; 2] = ["real", "punkte"];
 
 /// A column that can receive points.

@@ -157,8 +157,7 @@ impl Sheet {
         columns
     }
 
-    /// Enters the points for a part. Returns notes, which list every cell that lost its grade or was
-    /// skipped.
+    /// Enters the points for a part. Returns notes, which list every replaced or skipped cell.
     fn fill_column(
         &mut self,
         column: usize,

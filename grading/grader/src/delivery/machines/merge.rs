@@ -8,7 +8,9 @@ use crate::delivery::cli::MergeArguments;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::Student;
+use crate::grades::released::Releases;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -92,6 +94,8 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     for folder in &folders {
         RunState::reset(&out, out.released()?.max(folder.released()?))?;
         Choices::copy(folder, &out)?;
+        Ledger::copy(folder, &out)?;
+        Releases::copy(folder, &out)?;
         for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }

@@ -1,0 +1,184 @@
+//! `cargo grade clone`: clones or updates the repositories in the class list.
+
+mod git;
+mod repository;
+
+use crate::cli::CloneArguments;
+use crate::commands::class::CLASS_LIST;
+use crate::delivery::text::single_line;
+use crate::grades::summary::file_name;
+use crate::naming;
+use crate::people::{ClassList, Person};
+use anyhow::{Context, bail};
+use labs::error::CliError;
+use repository::Repository;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Mutex, mpsc};
+use std::time::Duration;
+
+/// Why each folder or student has no current clone.
+type Failures = BTreeMap<String, String>;
+
+/// Runs the command.
+///
+/// # Errors
+/// Returns an error if the class list cannot be read or names no repository.
+pub fn main(arguments: &CloneArguments) -> Result<ExitCode, CliError> {
+    let people = read_people(arguments).map_err(CliError::usage)?;
+    std::fs::create_dir_all(&arguments.class)
+        .with_context(|| format!("cannot create {}", arguments.class.display()))?;
+
+    let mut failures = Failures::new();
+    let mut repositories = plan(&people, arguments, &mut failures);
+    use_existing_clones(&mut repositories, &arguments.class);
+    let done = sync_all(&repositories, arguments.jobs.get(), &mut failures);
+
+    let total = done + failures.len();
+    say!("{done} of {total} repositories in {} are up to date.", arguments.class.display());
+    if failures.is_empty() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    say!("\nNot cloned or updated:");
+    for (name, cause) in &failures {
+        say!("  {}", single_line(&format!("{name}: {cause}.")));
+    }
+    Ok(ExitCode::FAILURE)
+}
+
+/// Reads the class list, and applies `--url` to the students without a repository.
+fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
+    let found = naming::find_file(&arguments.class, CLASS_LIST)?;
+    let Some(path) = arguments.people.clone().or(found) else {
+        bail!(
+            "cannot find {}. Create it with the columns `id` and `repository`, or specify a class \
+             list with --people",
+            arguments.class.join(CLASS_LIST).display()
+        );
+    };
+    let mut people = ClassList::load_people(&path)?;
+
+    if let Some(pattern) = &arguments.url {
+        if !pattern.contains("{id}") && !pattern.contains("{group}") {
+            bail!("invalid --url: it contains neither `{{id}}` nor `{{group}}`");
+        }
+        for person in people.iter_mut().filter(|person| person.repository.is_empty()) {
+            let group = if person.group.is_empty() { &person.id } else { &person.group };
+            person.repository = pattern.replace("{id}", &person.id).replace("{group}", group);
+        }
+    }
+    if people.iter().all(|person| person.repository.is_empty()) {
+        bail!(
+            "{} names no repositories. Add a column `repository` with their URLs, or use --url \
+             'https://git.example.edu/{{id}}.git'",
+            path.display()
+        );
+    }
+    Ok(people)
+}
+
+/// Returns a repository for each student, or one for a team whose members name no other.
+fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) -> Vec<Repository> {
+    let mut repositories: Vec<Repository> = Vec::new();
+    for person in people {
+        let mut team: Vec<&Person> = people.iter().filter(|other| is_team(person, other)).collect();
+        let is_alone = team.len() == 1;
+        team.retain(|member| !member.repository.is_empty());
+        if team.is_empty() {
+            failures.insert(person.id.clone(), "the class list has no URL".to_owned());
+        }
+        if person.repository.is_empty() {
+            continue;
+        }
+
+        let is_shared = team.iter().all(|member| member.repository == person.repository);
+        let name =
+            if is_shared && !is_alone { team_folder(team[0]) } else { file_name(&person.id) };
+        let folder = arguments.class.join(&name);
+        let url = absolute_url(&person.repository);
+        match repositories.iter().find(|other| other.folder == folder) {
+            Some(other) if other.url == url => continue,
+            Some(_) => {
+                let cause = format!("another repository needs the folder {name}. Change an ID");
+                failures.insert(person.id.clone(), cause);
+                continue;
+            }
+            None => {}
+        }
+
+        if let Some(other) = repositories.iter().find(|other| other.url == url) {
+            note!("{} and {name} have the same URL, but are not one team", other.name());
+        }
+        let timeout = Duration::from_secs(arguments.timeout.get());
+        repositories.push(Repository { url, folder, timeout });
+    }
+    repositories
+}
+
+fn is_team(person: &Person, other: &Person) -> bool {
+    person.id == other.id || (!person.group.is_empty() && person.group == other.group)
+}
+
+/// Returns a name by which the grader matches a folder to this member's team.
+fn team_folder(member: &Person) -> String {
+    let without_spaces = member.group.replace(' ', "-");
+    if file_name(&without_spaces) == without_spaces {
+        member.group.clone()
+    } else {
+        file_name(&member.id)
+    }
+}
+
+/// Makes a local path absolute, because git runs in another folder.
+fn absolute_url(url: &str) -> String {
+    match std::path::absolute(url) {
+        Ok(path) if path.exists() => path.display().to_string(),
+        _ => url.to_owned(),
+    }
+}
+
+/// Uses the clones that have other names, such as `lab2-alice`. A second clone would count as a
+/// second submission.
+fn use_existing_clones(repositories: &mut [Repository], class: &Path) {
+    let planned: Vec<PathBuf> = repositories.iter().map(|known| known.folder.clone()).collect();
+    for entry in std::fs::read_dir(class).into_iter().flatten().flatten() {
+        let folder = entry.path();
+        if planned.contains(&folder) || entry.file_name().to_string_lossy().starts_with('.') {
+            continue;
+        }
+        let Ok(Some(settings)) = repository::settings(&folder, Duration::from_secs(10)) else {
+            continue;
+        };
+        let mut missing = repositories.iter_mut().filter(|known| !known.folder.exists());
+        if let Some(known) = missing.find(|known| repository::has_origin(&settings, &known.url)) {
+            known.folder = folder;
+        }
+    }
+}
+
+/// Clones or updates the repositories, and prints a line for each. Returns how many succeeded.
+fn sync_all(repositories: &[Repository], jobs: usize, failures: &mut Failures) -> usize {
+    let queue = &Mutex::new(repositories.iter());
+    let (sender, receiver) = mpsc::channel();
+    std::thread::scope(|scope| {
+        for sender in vec![sender; jobs.min(repositories.len())] {
+            scope.spawn(move || {
+                while let Some(repository) = queue.lock().ok().and_then(|mut queue| queue.next()) {
+                    let _ = sender.send((repository.name(), repository.sync()));
+                }
+            });
+        }
+
+        let mut done = 0;
+        for (index, (name, result)) in receiver.iter().enumerate() {
+            let outcome = result.as_deref().unwrap_or("failed");
+            progress!("[{}/{}] {name}: {outcome}", index + 1, repositories.len());
+            match result {
+                Ok(_) => done += 1,
+                Err(error) => drop(failures.insert(name, format!("{error:#}"))),
+            }
+        }
+        done
+    })
+}

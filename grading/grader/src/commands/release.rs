@@ -1,0 +1,112 @@
+//! `cargo grade release`: records that students have the solutions up to a part.
+
+use crate::cli::ReleaseArguments;
+use crate::commands::class::{CLASS_LIST, RUBRIC};
+use crate::grades::gradebook::Gradebook;
+use crate::grades::ledger::Ledger;
+use crate::grades::released::Releases;
+use crate::grades::run_state::{Inputs, RunState};
+use crate::grades::store::Store;
+use crate::grades::summary;
+use crate::naming;
+use crate::people::{ClassList, Person, Rubric, add_days, format_time};
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
+use jiff::Timestamp;
+use labs::error::CliError;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Runs the command.
+///
+/// # Errors
+/// Returns an error if the part is unknown, or the grades folder cannot be read or written.
+pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
+    let kit = Kit::discover()?;
+    let part = arguments.part.to_lowercase();
+    kit.student_files.position(&part).map_err(CliError::usage)?;
+    let store = Store::create(&arguments.grades.grades)?;
+
+    // What has been graded so far keeps its points, also in the grades of an earlier kit.
+    let gradebook = Gradebook::load(&store)?;
+    Ledger::record(&store, &gradebook)?;
+
+    let part = store.released()?.unwrap_or_default().max(part);
+    let mut state = RunState::load(&store)?;
+    state.solved = Some(part.clone());
+    state.save(&store)?;
+    Releases::compare(&store, &kit)?;
+    say!(
+        "Recorded in {} that the solutions up to {part} are released. Later commands use this.",
+        store.path.display()
+    );
+
+    let mut parts = kit.part_names();
+    parts.retain(|name| kit.is_released(name, Some(&part)));
+    match read_class(&state.inputs, &gradebook, &kit) {
+        Ok((rubric, people)) => warn_about_time(&parts, &rubric, &people, &gradebook),
+        Err(error) => note!("cannot check whose time is still running: {error:#}"),
+    }
+    if !gradebook.rows.is_empty() {
+        summary::warn(&summary::write(&store)?);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads today's rules and class list, because an extension may be newer than the last run.
+fn read_class(
+    inputs: &Inputs,
+    gradebook: &Gradebook,
+    kit: &Kit,
+) -> anyhow::Result<(Rubric, Vec<Person>)> {
+    let has_run = !inputs.class.as_os_str().is_empty();
+    let class = if has_run { &inputs.class } else { Path::new("class") };
+    let rubric = match inputs.rubric.clone().or(naming::find_file(class, RUBRIC)?) {
+        Some(path) if path.is_file() => Rubric::load(&path, &KitArtifacts::stored_tests(kit))?,
+        _ => gradebook.rubric.clone(),
+    };
+    let people = match inputs.people.clone().or(naming::find_file(class, CLASS_LIST)?) {
+        Some(path) if path.is_file() => ClassList::load(&path, &rubric)?.people,
+        _ => gradebook.rows.iter().map(|row| row.member.person()).collect(),
+    };
+    Ok((rubric, people))
+}
+
+/// Names the students who can still hand in one of these parts without a penalty.
+fn warn_about_time(parts: &[String], rubric: &Rubric, people: &[Person], gradebook: &Gradebook) {
+    let zone = rubric.time_zone();
+    let now = Timestamp::now();
+    for part in parts {
+        let Some(&deadline) = rubric.deadlines.get(part) else { continue };
+        if now < deadline + rubric.grace {
+            let time = format_time(&zone, deadline + rubric.grace);
+            note!("all students still have time for {part}: it is due on {time}");
+            continue;
+        }
+
+        let mut names = Vec::new();
+        for person in people {
+            let due = person.deadline(part, deadline, &zone).checked_add(rubric.grace);
+            let days = usable_late_days(person, part, rubric, gradebook);
+            let end = add_days(&zone, due.unwrap_or(Timestamp::MAX), days as f64);
+            if now < end {
+                names.push(format!("{} until {}", person.display_name(), format_time(&zone, end)));
+            }
+        }
+        if !names.is_empty() {
+            note!(
+                "with extensions or late days, these students still have time for {part}: {}. Hand \
+                 out the solution after that",
+                names.join(", ")
+            );
+        }
+    }
+}
+
+/// Returns the late days that a student has left, and those that the part already uses.
+fn usable_late_days(person: &Person, part: &str, rubric: &Rubric, gradebook: &Gradebook) -> u64 {
+    let budget = person.late_days.or(rubric.late_days).unwrap_or(0);
+    let row = gradebook.rows.iter().find(|row| row.member.id == person.id);
+    let Some(days) = row.and_then(|row| row.late_days.as_ref()) else { return budget };
+    budget.saturating_sub(days.total - days.remaining - days.used.get(part).unwrap_or(&0))
+}

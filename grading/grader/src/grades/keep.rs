@@ -1,0 +1,256 @@
+//! Keeps the work in the [ledger](super::ledger) wherever a newer class list, upload, clone or time
+//! would lower a grade, and asks staff to decide.
+//!
+//! Invariant: no part has fewer points than the recorded work earns under today's rules.
+
+use crate::grades::decisions::Decisions;
+use crate::grades::gradebook::Row;
+use crate::grades::ledger::Entry;
+use crate::grades::member::Timing;
+use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, format_points};
+use crate::grades::released;
+use crate::grades::run_state::{self, RunState};
+use crate::intake::{Concern, Flag, TimeSource};
+use crate::people::format_time;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Smaller differences are rounding errors.
+const MIN_DIFFERENCE: f64 = 0.005;
+pub(super) const NEW_SEEDS_REASON: &str =
+    "The work that counts has not been graded with the new seeds yet.";
+
+/// A part for which the recorded work counts, although the usual rules select something else.
+#[derive(Clone, Copy, Debug)]
+pub struct Kept {
+    /// The seeds of the part's last run.
+    pub seeds: Seeds,
+    /// Whether the recorded work must be graded again to be comparable.
+    pub is_stale: bool,
+}
+
+/// A student's grade by the usual rules, and the recorded work that can replace its parts.
+struct Alternatives<'a> {
+    current: &'a Row,
+    recorded: BTreeMap<&'a String, (PartResult, Kept)>,
+}
+
+/// Returns the row with the recorded work in place of anything that would lower a part's points.
+pub(super) fn apply(current: Row, state: &RunState, decisions: &Decisions) -> Row {
+    let alternatives = Alternatives::new(&current, state, decisions);
+    let mut kept: BTreeSet<&String> = alternatives.recorded.keys().copied().collect();
+    let floor = alternatives.keeping(&kept);
+    if alternatives.lowered_parts(&current, &floor).is_empty() {
+        return current;
+    }
+
+    // Parts affect each other through late days and caps, so each is tried with the others.
+    while let Some(part) = kept.iter().copied().find(|part| {
+        let row = alternatives.keeping_all_but(&kept, part);
+        alternatives.lowered_parts(&row, &floor).is_empty()
+    }) {
+        kept.remove(part);
+    }
+
+    let mut row = alternatives.keeping(&kept);
+    for part in &kept {
+        let without = alternatives.keeping_all_but(&kept, part);
+        if let Some(flag) = alternatives.question(part, &row, &without) {
+            row.member.flags.entry((*part).clone()).or_default().push(flag);
+        }
+    }
+    row
+}
+
+impl<'a> Alternatives<'a> {
+    fn new(current: &'a Row, state: &RunState, decisions: &Decisions) -> Alternatives<'a> {
+        let mut recorded = BTreeMap::new();
+        for (part, entry) in &current.entries {
+            let Some(newest) = current.student.parts.get(part) else { continue };
+            if run_state::is_pending(newest) {
+                continue;
+            }
+
+            let seeds = state.conditions(part).unwrap_or(&newest.conditions).seeds;
+            if newest.files == entry.result.files && !released::is_withheld(newest) {
+                recorded.insert(part, (newest.clone(), Kept { seeds, is_stale: false }));
+                continue;
+            }
+            let result = recorded_result(part, entry, seeds, decisions);
+            let is_stale =
+                result.has_ungraded_tests() || !result.conditions.is_equivalent(&newest.conditions);
+            recorded.insert(part, (result, Kept { seeds, is_stale }));
+        }
+        Alternatives { current, recorded }
+    }
+
+    /// Returns the grade with the recorded work in these parts.
+    fn keeping(&self, parts: &BTreeSet<&String>) -> Row {
+        let mut row = self.current.clone();
+        for part in parts {
+            let (result, kept) = &self.recorded[part];
+            let entry = &self.current.entries[*part];
+            row.student.parts.insert((*part).clone(), result.clone());
+            row.kept.insert((*part).clone(), *kept);
+            if row.member.submission_for(part) != Some(&entry.submission) {
+                row.member.earlier.insert((*part).clone(), entry.submission.clone());
+                row.student.id.clone_from(&row.member.id);
+            }
+            restore_time(&mut row, part, entry);
+        }
+        row.score();
+        row
+    }
+
+    fn keeping_all_but(&self, parts: &BTreeSet<&String>, part: &String) -> Row {
+        let mut parts = parts.clone();
+        parts.remove(part);
+        self.keeping(&parts)
+    }
+
+    /// Returns the parts that have fewer points in `row` than in `other`.
+    fn lowered_parts(&self, row: &Row, other: &Row) -> Vec<&'a String> {
+        let parts = self.recorded.keys().copied();
+        parts.filter(|part| value(row, part) < value(other, part) - MIN_DIFFERENCE).collect()
+    }
+
+    /// Returns what staff must decide about a kept part. `without` is the grade if they lower it.
+    fn question(&self, part: &String, row: &Row, without: &Row) -> Option<Flag> {
+        let entry = &self.current.entries[part];
+        let newest = &self.current.student.parts[part];
+        let held = newest.results.iter().find(|test| test.status == Status::NotGraded);
+        if let Some(test) = held.filter(|_| newest.files != entry.result.files) {
+            let reason = test.reason.as_deref().unwrap_or_default();
+            let message = format!("The earlier work counts until the newest is graded: {reason}");
+            return Some(Flag { message, concern: Concern::Held });
+        }
+        if entry.is_confirmed || is_later_upload(self.current, row, part) {
+            return None;
+        }
+
+        let mut losses = Vec::new();
+        for name in self.lowered_parts(without, row) {
+            let [old, new] = [row, without].map(|row| row.points(name).format_short());
+            losses.push(format!("{name} from {old} to {new} points"));
+        }
+        let cause = cause(self.current, row, part);
+        let mut message = format!("{cause}, which would lower {}.", losses.join(" and "));
+        let gain = without.points("").points - row.points("").points;
+        if gain > MIN_DIFFERENCE {
+            message += &format!(" The total would rise by {}.", format_points(gain));
+        }
+        Some(Flag { message, concern: Concern::Lower })
+    }
+}
+
+/// Returns an entry's results, which are unknown if they are for other seeds.
+fn recorded_result(part: &str, entry: &Entry, seeds: Seeds, decisions: &Decisions) -> PartResult {
+    let parts = [(part.to_owned(), entry.result.clone())].into();
+    let mut student = Student { id: entry.submission.clone(), parts };
+    decisions.apply(&mut student);
+
+    let mut result = student.parts.remove(part).expect("it was inserted above");
+    if result.conditions.seeds != seeds {
+        result.conditions.seeds = seeds;
+        result.override_tests(Status::NotGraded, NEW_SEEDS_REASON);
+    }
+    result
+}
+
+/// Returns a part's points for comparisons. The recorded work's ungraded tests count as passed, so
+/// that it is never replaced before they have run.
+fn value(row: &Row, part: &str) -> f64 {
+    let points = row.points(part);
+    let result = &row.student.parts[part];
+    let is_recorded = result.files == row.entries[part].result.files;
+    points.points + if is_recorded { points.ungraded } else { 0.0 }
+}
+
+/// Gives a part its recorded time, and the student the better of the recorded and today's terms.
+fn restore_time(row: &mut Row, part: &str, entry: &Entry) {
+    let Row { member, rubric, .. } = row;
+    if entry.own_late_days.or(rubric.late_days) > member.budget(rubric) {
+        member.own_late_days = entry.own_late_days;
+    }
+
+    let has_same_rules =
+        entry.deadline == member.course_deadline(part, rubric) && entry.grace == rubric.grace;
+    let late = entry.is_late.then_some(entry.delay);
+    match (entry.timing.clone(), member.timing.get(part).cloned()) {
+        (Some(old), Some(new)) => {
+            let due = if has_same_rules { old.due.max(new.due) } else { new.due };
+            member.set_timing(part, Timing { deadline: new.deadline, due, ..old });
+        }
+        _ if !has_same_rules => {}
+        (Some(old), None) => member.set_timing(part, old),
+        (None, None) if member.late.get(part) == late.as_ref() => {}
+        (None, _) => {
+            member.forget_timing(part);
+            if let Some(delay) = late {
+                member.late.insert(part.to_owned(), delay);
+                member.due.extend(entry.deadline.map(|deadline| (part.to_owned(), deadline)));
+            }
+        }
+    }
+}
+
+/// Returns whether the newest time is that of a late upload, rather than a correction: the recorded
+/// work was seen before it. The earlier upload then counts without a decision.
+fn is_later_upload(current: &Row, kept: &Row, part: &str) -> bool {
+    let entry = &current.entries[part];
+    let (Some(old), Some(new)) = (kept.member.timing.get(part), current.member.timing.get(part))
+    else {
+        return false;
+    };
+    let (Some(first), Some(last)) = (&old.submitted, &new.submitted) else { return false };
+
+    let has_same_terms = old.due == new.due
+        && kept.member.own_late_days == current.member.own_late_days
+        && current.member.submission_for(part) == Some(&entry.submission);
+    let is_later = entry.first_seen < last.time && first.time < last.time && new.due < last.time;
+    has_same_terms && is_later && first.source != TimeSource::Commit
+}
+
+/// Says what has changed since a part was recorded.
+fn cause(current: &Row, kept: &Row, part: &str) -> String {
+    let entry = &current.entries[part];
+    let result = &current.student.parts[part];
+    let [old, new] = [kept, current].map(|row| row.member.timing.get(part));
+    let has_less_time = old.zip(new).is_some_and(|(old, new)| new.due < old.due)
+        || kept.member.own_late_days != current.member.own_late_days;
+
+    let other_submission =
+        current.member.submission_for(part).filter(|id| **id != entry.submission);
+    if let Some(id) = other_submission {
+        format!("The student's submission is now {id} instead of {}", entry.submission)
+    } else if released::is_withheld(result) {
+        "The code matches the released solution".to_owned()
+    } else if has_less_time {
+        "The class list now gives the student less time".to_owned()
+    } else if result.files != entry.result.files {
+        "Another version would count".to_owned()
+    } else if let Some(submitted) = new.and_then(|timing| timing.submitted.as_ref()) {
+        let time = format_time(&current.rubric.time_zone(), submitted.time);
+        format!("The same files now have the time {time} ({})", submitted.source)
+    } else {
+        "The submission time has changed".to_owned()
+    }
+}
+
+impl PartResult {
+    /// Replaces the outcome of every test. None of them deducts points.
+    pub(super) fn override_tests(&mut self, status: Status, reason: &str) {
+        for test in &mut self.results {
+            *test = TestResult {
+                status,
+                reason: Some(reason.to_owned()),
+                deduction: 0.0,
+                seed: None,
+                cause: None,
+                report: None,
+                on_reference: false,
+                loses_data: false,
+                ..test.clone()
+            };
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Records, for each student and part, whose work counts, which version, and when it was handed in
+//! and first seen.
+//!
+//! - Choice: the ledger stores versions and times, which are scored by today's rules.
+//! - Reason: new tests, seeds and rules must still be able to lower points.
+//! - Rejected: storing points as a minimum, which secret seeds could never correct.
+
+use crate::grades::gradebook::{Gradebook, Member, Row};
+use crate::grades::member::Timing;
+use crate::grades::record::{PartResult, Student};
+use crate::grades::released;
+use crate::grades::run_state::RunState;
+use crate::grades::store::Store;
+use jiff::{SignedDuration, Timestamp};
+use labs::error::CliError;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+const FILE: &str = "ledger.json";
+
+/// The work that counts for one part of a student's grade.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The ID of the submission.
+    pub submission: String,
+    /// The results without the rubric's points. Their `files` identify the version.
+    pub result: PartResult,
+    /// When a run first counted this version.
+    pub(super) first_seen: Timestamp,
+    /// When a run first counted this version or an earlier one that passed the same tests.
+    pub(super) unchanged_since: Timestamp,
+    pub(super) timing: Option<Timing>,
+    /// With `delay`, the part's entry in [`Member::late`], for work without a timing.
+    pub(super) is_late: bool,
+    pub(super) delay: Option<i64>,
+    pub(super) own_late_days: Option<u64>,
+    /// The course's rules at the time, to tell a changed rule from a withdrawn extension.
+    pub(super) deadline: Option<Timestamp>,
+    pub(super) grace: SignedDuration,
+    /// Whether staff have decided that nothing with fewer points replaces this.
+    pub(super) is_confirmed: bool,
+}
+
+impl Entry {
+    /// Returns whether a result is for the same version, or passes the same tests.
+    pub(super) fn is_like(&self, result: &PartResult) -> bool {
+        let old = self.result.results.iter().map(|test| test.status);
+        self.result.files == result.files || old.eq(result.results.iter().map(|test| test.status))
+    }
+}
+
+/// The entries of a student, by part.
+pub type Entries = BTreeMap<String, Entry>;
+
+/// The entries of a class, by student ID. Students who have left keep theirs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Ledger(BTreeMap<String, Entries>);
+
+impl Ledger {
+    pub(crate) fn load(store: &Store) -> Result<Ledger, CliError> {
+        Ok(store.read_json(FILE)?.unwrap_or_default())
+    }
+
+    pub(crate) fn save(&self, store: &Store) -> Result<(), CliError> {
+        store.write_json(&store.path.join(FILE), self)
+    }
+
+    /// Returns a student's entries. A class list can give a student a new ID, so one without
+    /// entries takes those of a former ID with the same submission.
+    pub(crate) fn entries(&self, member: &Member, class: &[Member]) -> Entries {
+        let Some(submission) = &member.submission else { return Entries::new() };
+        if let Some(entries) = self.0.get(&member.id) {
+            return entries.clone();
+        }
+
+        for (id, entries) in &self.0 {
+            let is_former = class.iter().all(|other| other.id != *id);
+            if is_former && entries.values().any(|entry| entry.submission == *submission) {
+                return entries.clone();
+            }
+        }
+        Entries::new()
+    }
+
+    /// Records the work that counts in these grades.
+    pub(crate) fn record(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
+        let old = Ledger::load(store)?;
+        let unfinished = RunState::load(store)?.unfinished;
+        let mut new = old.clone();
+
+        for row in gradebook.rows.iter().filter(|row| !row.student.parts.is_empty()) {
+            let mut entries = row.entries.clone();
+            let versions = stored_versions(store, &row.member)?;
+            for (part, result) in &row.student.parts {
+                let is_open = result.has_ungraded_tests() || released::is_withheld(result);
+                if !is_open && !unfinished.contains(part) {
+                    entries.extend(new_entry(row, part, &versions).map(|new| (part.clone(), new)));
+                }
+            }
+            new.0.insert(row.member.id.clone(), entries);
+        }
+        if new == old { Ok(()) } else { new.save(store) }
+    }
+
+    /// Records that staff want a student to keep the points for a part.
+    pub(crate) fn confirm(&mut self, student: &str, part: &str) {
+        if let Some(entry) = self.0.get_mut(student).and_then(|entries| entries.get_mut(part)) {
+            entry.is_confirmed = true;
+        }
+    }
+
+    /// Lets the usual rules decide a student's points for a part, even if they are lower.
+    pub(crate) fn forget(&mut self, student: &str, part: &str) {
+        if let Some(entries) = self.0.get_mut(student) {
+            entries.remove(part);
+        }
+    }
+
+    /// Stores new results for every entry with the same submission and files.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read or written.
+    pub fn replace_results(store: &Store, new: &Student) -> Result<(), CliError> {
+        let mut ledger = Ledger::load(store)?;
+        for (part, entry) in ledger.0.values_mut().flatten() {
+            if let Some(result) = new.parts.get(part)
+                && entry.submission == new.id
+                && entry.result.files == result.files
+            {
+                entry.result = result.clone();
+            }
+        }
+        ledger.save(store)
+    }
+
+    /// Adds the entries of one grades folder, with their files, to another that lacks them.
+    pub(crate) fn copy(source: &Store, destination: &Store) -> Result<(), CliError> {
+        let mut ledger = Ledger::load(destination)?;
+        for (id, entries) in Ledger::load(source)?.0 {
+            let known = ledger.0.entry(id).or_default();
+            for (part, entry) in entries {
+                if !destination.path.join("taken").join(&entry.result.files).is_dir() {
+                    destination.save_files(&source.load_files(&entry.result.files)?)?;
+                }
+                known.entry(part).or_insert(entry);
+            }
+        }
+        ledger.save(destination)
+    }
+}
+
+/// Returns the stored results of every version of a student's submissions.
+fn stored_versions(store: &Store, member: &Member) -> Result<Vec<Student>, CliError> {
+    let mut versions = Vec::new();
+    for id in BTreeSet::from_iter(member.submissions()) {
+        versions.extend(store.versions(id)?);
+    }
+    Ok(versions)
+}
+
+fn new_entry(row: &Row, part: &str, versions: &[Student]) -> Option<Entry> {
+    let member = &row.member;
+    let submission = member.submission_for(part)?;
+    let counted = &row.student.parts[part];
+    let previous = row.entries.get(part);
+
+    let own_versions = versions.iter().filter(|version| version.id == *submission);
+    let result = own_versions
+        .filter_map(|version| version.parts.get(part))
+        .chain(previous.map(|entry| &entry.result))
+        .find(|result| result.files == counted.files && result.conditions == counted.conditions)?;
+
+    let now = Timestamp::now();
+    let same_version = previous.filter(|entry| entry.result.files == result.files);
+    let same_results = previous.filter(|entry| entry.is_like(result));
+    Some(Entry {
+        submission: submission.clone(),
+        result: result.clone(),
+        first_seen: same_version.map_or(now, |entry| entry.first_seen),
+        unchanged_since: same_results.map_or(now, |entry| entry.unchanged_since),
+        timing: member.timing.get(part).cloned(),
+        is_late: member.late.contains_key(part),
+        delay: member.late.get(part).copied().flatten(),
+        own_late_days: member.own_late_days,
+        deadline: member.course_deadline(part, &row.rubric),
+        grace: row.rubric.grace,
+        is_confirmed: row.kept.contains_key(part) && previous.is_some_and(|old| old.is_confirmed),
+    })
+}

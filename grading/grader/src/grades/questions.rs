@@ -1,0 +1,94 @@
+//! What staff must decide about a student, with the commands that settle it.
+
+use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::keep::NEW_SEEDS_REASON;
+use crate::grades::record::Status;
+use crate::grades::run_state::PENDING_REASON;
+use crate::intake::{Concern, Flag};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// Something that staff must decide.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Question {
+    /// What was found.
+    pub message: String,
+    /// The commands to choose from. Words in capitals are placeholders.
+    pub commands: Vec<String>,
+}
+
+impl Row {
+    /// Returns each distinct flag, with the parts that it concerns.
+    pub(super) fn grouped_flags(&self) -> Vec<(&Flag, Vec<&str>)> {
+        let mut groups: BTreeMap<&str, (&Flag, Vec<&str>)> = BTreeMap::new();
+        for (part, flags) in &self.member.flags {
+            for flag in flags {
+                groups.entry(&flag.message).or_insert((flag, Vec::new())).1.push(part);
+            }
+        }
+        groups.into_values().collect()
+    }
+}
+
+impl Gradebook {
+    /// Returns the questions about a student's ungraded tests and flags.
+    pub fn questions(&self, row: &Row) -> Vec<Question> {
+        let id = quote(&row.member.id);
+        let ungraded = row.student.results().filter(|test| test.status == Status::NotGraded);
+        let reasons: BTreeSet<&str> = ungraded
+            .filter(|test| test.counts())
+            .filter_map(|test| test.reason.as_deref())
+            .collect();
+
+        let mut questions = Vec::new();
+        for reason in reasons {
+            let commands = match reason {
+                // This needs another run, as the row's caveat says.
+                PENDING_REASON => continue,
+                NEW_SEEDS_REASON => vec![format!("rerun {id}")],
+                _ => vec![format!("settle {id} grade"), format!("settle {id} zero --why REASON")],
+            };
+            questions.push(self.question(reason.to_owned(), &commands));
+        }
+        questions.extend(self.flag_questions(row));
+        questions
+    }
+
+    pub(super) fn flag_questions(&self, row: &Row) -> Vec<Question> {
+        let id = quote(&row.member.id);
+        let mut questions = Vec::new();
+        for (flag, parts) in row.grouped_flags() {
+            let options: String = parts.iter().map(|part| format!(" --part {part}")).collect();
+            let choose = format!("choose {id} {}", parts[0]);
+            let commands = match flag.concern {
+                Concern::Lower => {
+                    ["keep", "lower"].map(|word| format!("settle {id} {word}{options}"))
+                }
+                Concern::Held | Concern::Match => {
+                    ["grade", "zero"].map(|word| format!("settle {id} {word}{options}"))
+                }
+                Concern::Time { .. } => [format!("{choose} COMMIT --time TIME"), choose],
+                Concern::Version | Concern::Solution(_) => [format!("{choose} COMMIT"), choose],
+            };
+            questions
+                .push(self.question(format!("{}: {}", parts.join(", "), flag.message), &commands));
+        }
+        questions
+    }
+
+    fn question(&self, message: String, commands: &[String]) -> Question {
+        let is_default = ["", "grades"].map(Path::new).contains(&self.folder.as_path());
+        let folder = quote(&self.folder.to_string_lossy());
+        let option = if is_default { String::new() } else { format!(" --grades {folder}") };
+        let commands = commands.iter().map(|command| format!("cargo grade {command}{option}"));
+        Question { message, commands: commands.collect() }
+    }
+}
+
+/// Quotes a word for the shell. An ID can be any text.
+fn quote(word: &str) -> String {
+    if word.chars().all(|ch| ch.is_alphanumeric() || "-_./@+".contains(ch)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', "'\\''"))
+}
