@@ -5,6 +5,9 @@
 //! Invariant: nothing else in the grader prints, except for the sandbox, whose output is read by
 //! programs. A test checks this.
 
+use indicatif::ProgressBar;
+use std::time::Duration;
+
 /// Like `println!`, but replaces terminal control characters.
 macro_rules! say {
     ($($all:tt)*) => { println!("{}", $crate::delivery::text::sanitize(&format!($($all)*))) };
@@ -18,4 +21,35 @@ macro_rules! note {
 /// Prints a line of progress to standard error.
 macro_rules! progress {
     ($($all:tt)*) => { eprintln!("{}", $crate::delivery::text::single_line(&format!($($all)*))) };
+}
+
+/// Without a terminal, a progress bar is invisible. This prints its state as lines instead, for as
+/// long as the bar is in use.
+pub(crate) fn log_progress(bar: &ProgressBar) {
+    const INTERVAL: Duration = Duration::from_secs(10);
+    if !bar.is_hidden() {
+        return;
+    }
+
+    let mut last_line = describe(bar);
+    progress!("{last_line}");
+    let bar = bar.downgrade();
+    std::thread::spawn(move || {
+        loop {
+            std::thread::sleep(INTERVAL);
+            let Some(bar) = bar.upgrade().filter(|bar| !bar.is_finished()) else { return };
+            let line = describe(&bar);
+            if line != last_line {
+                progress!("{line}");
+            }
+            last_line = line;
+        }
+    });
+}
+
+fn describe(bar: &ProgressBar) -> String {
+    match bar.length() {
+        Some(total @ 1..) => format!("[{}/{total} tests] {}", bar.position(), bar.message()),
+        _ => bar.message(),
+    }
 }

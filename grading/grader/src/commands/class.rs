@@ -3,7 +3,7 @@
 use crate::cli::{PublishArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
 use crate::commands::dry_run;
-use crate::commands::regrade::Regrade;
+use crate::commands::regrade::{self, Regrade};
 use crate::commands::staleness;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
@@ -111,7 +111,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     state.save(&store)?;
     summary::write(&store)?;
 
-    let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
+    let mut prepared_kit = PreparedKit::new(kit.clone(), options.clone())?;
     prepared_kit.restrict_tests(&graded_students);
     let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
     rubric.apart |= arguments.apart;
@@ -150,6 +150,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
     prepared_kit.grade(&store, seeds, &Vec::from_iter(submissions.into_iter().map(Work::New)))?;
     Releases::compare(&store, &kit)?;
+    regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
     RunState::finish(&store, &parts)?;
     diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
     Ok(ExitCode::SUCCESS)

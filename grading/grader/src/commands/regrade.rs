@@ -2,6 +2,7 @@
 //! submitted for it, the same seeds, and the solutions that have been released.
 
 use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
+use crate::grades::ledger::Entry;
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
 use crate::grades::run_state::RunState;
@@ -13,7 +14,7 @@ use crate::runner::session::{Options, PreparedKit, Work};
 use crate::runner::submission::SubmittedFiles;
 use crate::runner::workshop::CourseLimits;
 use labs::error::CliError;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Submissions to regrade, and the conditions under which they were graded.
 #[derive(Default)]
@@ -65,7 +66,13 @@ impl Regrade {
     /// # Errors
     /// Returns an error if none of the parts was graded before, or if the kit or the machine is at
     /// fault.
-    pub fn grade(self, destination: &Store, mut options: Options) -> Result<Gradebook, CliError> {
+    pub fn grade(self, destination: &Store, options: Options) -> Result<Gradebook, CliError> {
+        self.run(destination, options.clone())?;
+        update_kept(destination, options)?;
+        summary::write(destination)
+    }
+
+    fn run(self, destination: &Store, mut options: Options) -> Result<(), CliError> {
         let kit = Kit::discover()?;
         let is_graded = |part: &str| self.seeds.iter().any(|(graded_part, _)| graded_part == part);
 
@@ -83,9 +90,40 @@ impl Regrade {
         prepared_kit.restrict_tests(&self.previous_results);
         prepared_kit.limits =
             CourseLimits::from_rubric(&destination.read_json(RUBRIC_FILE)?.unwrap_or_default());
-        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)?;
-        summary::write(destination)
+        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
     }
+}
+
+/// Grades the work that students [keep](crate::grades::keep) with the same tests and seeds as the
+/// rest of the class. No download may contain it any more.
+pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliError> {
+    let mut regrade = Regrade::default();
+    let mut planned = BTreeSet::new();
+    for row in &Gradebook::load(store)?.rows {
+        for (part, kept) in &row.kept {
+            let Entry { submission, result, .. } = &row.entries[part];
+            if !kept.is_stale
+                || !is_selected(part, &options.parts)
+                || !planned.insert((submission.clone(), part.clone(), result.files.clone()))
+            {
+                continue;
+            }
+
+            let mut cached = store.versions(submission)?;
+            let parts = [(part.clone(), result.clone())].into();
+            cached.push(Student { id: submission.clone(), parts });
+            let files = SubmittedFiles::from_stored(store, submission, result)?;
+            regrade.work.push(Work::Kept(files, vec![part.clone()], cached));
+            regrade.seeds.push((part.clone(), kept.seeds));
+        }
+    }
+    if regrade.work.is_empty() {
+        return Ok(());
+    }
+
+    regrade.previous_results = store.students()?;
+    regrade.solved = store.released()?;
+    regrade.run(store, options)
 }
 
 /// Returns each set of files that these results are for, with its parts.

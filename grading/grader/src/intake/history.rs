@@ -1,6 +1,7 @@
 //! The earlier versions of a submission that is a git repository, or an archive with one.
 
 use super::archived_git::ArchivedGit;
+use super::collect::Collector;
 use super::git::RepositoryError;
 use super::repository::{self, Repository};
 use super::{
@@ -137,6 +138,15 @@ impl History {
         }
     }
 
+    /// Returns only the student files of a commit, which is much faster than [`History::read`].
+    pub(crate) fn lab_files(
+        &self,
+        commit: &str,
+        student_files: &StudentFiles,
+    ) -> Result<Files, RepositoryError> {
+        Ok(self.read_into(unpack::collector(student_files), commit, student_files)?.files)
+    }
+
     /// Returns the student files of a commit, even if they need review.
     ///
     /// # Errors
@@ -148,6 +158,15 @@ impl History {
     ) -> Result<ExtractedFiles, RepositoryError> {
         let mut collector = unpack::collector(student_files);
         collector.kit_sources = Some(Files::new());
+        self.read_into(collector, commit, student_files)
+    }
+
+    fn read_into(
+        &self,
+        mut collector: Collector,
+        commit: &str,
+        student_files: &StudentFiles,
+    ) -> Result<ExtractedFiles, RepositoryError> {
         self.repository.read(commit, &mut collector)?;
         lfs::replace_pointers(&mut collector, &self.submission, student_files);
         Ok(choose::choose(collector, student_files))

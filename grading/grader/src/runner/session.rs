@@ -4,6 +4,7 @@ use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::{
     GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
 };
@@ -69,6 +70,8 @@ pub enum Work {
     Stored(SubmittedFiles, Vec<String>),
     /// The same for an earlier attempt.
     Earlier(SubmittedFiles, Vec<String>),
+    /// A version in the ledger, its parts, and results that may still hold for it.
+    Kept(SubmittedFiles, Vec<String>, Vec<Student>),
 }
 
 /// A kit that is ready for grading.
@@ -121,6 +124,7 @@ impl PreparedKit {
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
+        crate::say::log_progress(&bar);
 
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
@@ -337,6 +341,11 @@ impl Session<'_> {
                 let results = self.grade_parts(workshop, submission.clone(), parts, &[])?;
                 self.save(&results, matches!(work, Work::Stored(..)))
             }
+            Work::Kept(submission, parts, cached) => {
+                let results = self.grade_parts(workshop, submission.clone(), parts, cached)?;
+                let _save_guard = self.save_lock.lock();
+                Ledger::replace_results(self.store, &results)
+            }
         }
     }
 
@@ -432,6 +441,29 @@ impl Session<'_> {
         self.store.save(&student)
     }
 
+    /// Returns whether a version matches a part's released solution. `graded` is the version, if
+    /// its files are stored.
+    fn is_copy(
+        &self,
+        part: &str,
+        version: &SubmissionTime,
+        graded: Option<&Attempt>,
+        history: Option<&History>,
+    ) -> bool {
+        let kit = &self.grader.kit;
+        if !kit.is_released(part, self.grader.solved.as_deref()) {
+            return false;
+        }
+
+        let result = graded.and_then(|attempt| attempt.results.parts.values().next());
+        let files = match (result, history, &version.commit) {
+            (Some(result), ..) => self.store.load_files(&result.files).ok(),
+            (_, Some(history), Some(commit)) => history.lab_files(commit, &kit.student_files).ok(),
+            _ => None,
+        };
+        files.is_some_and(|files| kit.is_solution(part, &files))
+    }
+
     /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at
     /// the parts of this run.
     fn grade_attempts(
@@ -503,11 +535,16 @@ impl Session<'_> {
                 Ok::<_, CliError>(Some(results))
             };
 
-            attempts.extend(earlier::grade_versions(
+            let is_copy = |part: &str, version: &SubmissionTime| {
+                let old = stored.iter().chain([&newest]).find(|old| old.submitted == *version);
+                self.is_copy(part, version, old, history.as_ref())
+            };
+            attempts.extend(earlier::grade_versions_and_own_work(
                 &self.rubric,
                 &self.members,
                 &newest,
                 &lines,
+                is_copy,
                 grade,
             )?);
 
