@@ -3,6 +3,7 @@
 mod due;
 mod policies;
 mod properties;
+mod settled;
 mod times;
 mod versions;
 
