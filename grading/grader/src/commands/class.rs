@@ -89,7 +89,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let mut tests = KitArtifacts::stored_tests(&kit);
     OriginalTests::from_results(&graded_students).restore(&mut tests);
     let planned_rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
-    let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
+    let (roster, matches) =
+        match_submissions(&mut contents, &files, &planned_rubric, &kit, &parts)?;
     // A real run compares every version with the solutions once it is graded.
     let solved = state.solved.as_deref().filter(|_| arguments.dry_run);
     let hashes = inspect(&mut contents, &kit, &parts, solved);
@@ -186,6 +187,7 @@ fn match_submissions(
     list_paths: &ListPaths,
     rubric: &Rubric,
     kit: &Kit,
+    parts: &[String],
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     for note in &rubric.notes {
         note!("{note}");
@@ -206,7 +208,10 @@ fn match_submissions(
              \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let (roster, times) = list_paths.load(rubric)?;
+    let (mut roster, times) = list_paths.load(rubric)?;
+    if let Some(roster) = &mut roster {
+        roster.prepare_for(parts).map_err(CliError::usage)?;
+    }
     if let Some(times) = times {
         let owners = people::link(roster.as_ref(), &contents.submissions);
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));

@@ -61,10 +61,10 @@ fn read_class(
 ) -> anyhow::Result<(Rubric, Vec<Person>)> {
     let has_run = !inputs.class.as_os_str().is_empty();
     let class = if has_run { &inputs.class } else { Path::new("class") };
-    let rubric = match inputs.rubric.clone().or(naming::find_file(class, RUBRIC)?) {
-        Some(path) if path.is_file() => Rubric::load(&path, &KitArtifacts::stored_tests(kit))?,
-        _ => gradebook.rubric.clone(),
-    };
+    let path = inputs.rubric.clone().or(naming::find_file(class, RUBRIC)?);
+    let path = path.filter(|path| path.is_file());
+    let tests = KitArtifacts::stored_tests(kit);
+    let rubric = kit.rubric(&tests, path.as_deref(), gradebook.rubric.clone())?;
     let people = match inputs.people.clone().or(naming::find_file(class, CLASS_LIST)?) {
         Some(path) if path.is_file() => ClassList::load(&path, &rubric)?.people,
         _ => gradebook.rows.iter().map(|row| row.member.person()).collect(),
@@ -87,7 +87,7 @@ fn warn_about_time(parts: &[String], rubric: &Rubric, people: &[Person], gradebo
         let mut names = Vec::new();
         for person in people {
             let due = person.deadline(part, deadline, &zone).checked_add(rubric.grace);
-            let days = usable_late_days(person, part, rubric, gradebook);
+            let days = rubric.usable_late_days(usable_late_days(person, part, rubric, gradebook));
             let end = add_days(&zone, due.unwrap_or(Timestamp::MAX), days as f64);
             if now < end {
                 names.push(format!("{} until {}", person.display_name(), format_time(&zone, end)));

@@ -102,6 +102,12 @@ impl Results {
             student.id.clone_from(&member.id);
         }
 
+        let Member { standing, late, timing, flags, .. } = &mut member;
+        student.parts.retain(|part, _| !standing.is_excused(part));
+        late.retain(|part, _| !standing.is_excused(part));
+        timing.retain(|part, _| !standing.is_excused(part));
+        flags.retain(|part, _| !standing.is_excused(part));
+
         choices.apply(&mut member, &student);
         attempts::choose(&mut member, &mut student, &self.attempts, rubric);
         Row::new(member, student, adjustments, rubric)
@@ -195,6 +201,7 @@ impl Gradebook {
             .filter(|adjustment| !is_counted(adjustment))
             .cloned()
             .collect();
+        rows.retain(|row| !row.member.standing.has_left);
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| {
@@ -356,6 +363,7 @@ impl Row {
         });
         earlier_version_notes
             .chain(kept_notes)
+            .chain(self.member.standing.excuse())
             .chain(self.lateness())
             .chain(adjustments)
             .chain(self.caveats.clone())

@@ -3,7 +3,7 @@
 
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
-use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
+use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, Standing, days_late};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::error::CliError;
@@ -53,6 +53,9 @@ pub struct Member {
     /// The student's own number of late days for the term, instead of the course's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_late_days: Option<u64>,
+    /// Whether the student has left or is excused, and their teams for single labs.
+    #[serde(default, skip_serializing_if = "Standing::is_default")]
+    pub standing: Standing,
     /// What staff should decide, by part.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub flags: BTreeMap<String, Vec<Flag>>,
@@ -307,7 +310,7 @@ pub(super) fn update(
             submission: id.clone().or_else(|| previous?.submission.clone()),
             earlier: match (previous, &id) {
                 (Some(previous), Some(now)) => {
-                    earlier_submissions(store, previous, now, parts, matches)?
+                    earlier_submissions(store, previous, &person, now, parts, matches)?
                 }
                 (Some(previous), None) => previous.earlier.clone(),
                 _ => BTreeMap::new(),
@@ -317,6 +320,7 @@ pub(super) fn update(
             timing,
             flags,
             own_late_days: person.late_days,
+            standing: person.standing.clone(),
         };
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
         for part in parts {
@@ -348,6 +352,7 @@ pub(super) fn update(
 fn earlier_submissions(
     store: &Store,
     previous: &Member,
+    person: &Person,
     current_id: &str,
     parts: &[String],
     matches: &MatchedClass,
@@ -360,8 +365,10 @@ fn earlier_submissions(
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
             let is_counted = previous.submission_for(&part) == Some(id);
             // If the submission now belongs to another student, it was matched to this student by
-            // mistake. It is kept only if there is no other result.
-            let is_mismatch = belongs_to_other && graded_parts.contains_key(&part);
+            // mistake, unless teams change between labs. It is kept only if there is no other result.
+            let is_mismatch = belongs_to_other
+                && person.standing.teams.is_empty()
+                && graded_parts.contains_key(&part);
             if is_counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());
             }

@@ -61,7 +61,10 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
         let points_cell = |points: Points| {
             if points.is_ungraded() { String::new() } else { number(points.points) }
         };
-        let points = labs.iter().map(|lab| points_cell(row.points(lab)));
+        let points = labs.iter().map(|lab| match row.member.standing.is_excused(lab) {
+            true => "excused".to_owned(),
+            false => points_cell(row.points(lab)),
+        });
         let days = balance_title.map(|_| {
             row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string())
         });
@@ -79,6 +82,7 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
 /// Returns a note that explains score caps and late penalties, and why the grade may change.
 fn note(row: &Row) -> String {
     let mut remarks = row.caveats.clone();
+    remarks.extend(row.member.standing.excuse());
     remarks.extend(row.member.submission.is_none().then(|| "no submission".to_owned()));
     remarks.extend(row.student.score_messages(&BTreeSet::new()).into_iter().chain(row.lateness()));
     remarks

@@ -221,7 +221,10 @@ pub fn table(gradebook: &Gradebook) -> String {
     let mut rows = vec![header];
     for row in &gradebook.rows {
         let mut cells = vec![one_line(&row.member)];
-        cells.extend(labs.iter().map(|lab| row.points(lab).format_short()));
+        cells.extend(labs.iter().map(|lab| match row.member.standing.is_excused(lab) {
+            true => "excused".to_owned(),
+            false => row.points(lab).format_short(),
+        }));
         cells.push(match &row.member.submission {
             None => "no submission".to_owned(),
             Some(_) => row.student.first_problem().map_or_else(String::new, describe_problem),

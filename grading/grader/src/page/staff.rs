@@ -32,6 +32,7 @@ impl Column {
     fn points(name: &str, rows: &[Row]) -> Column {
         let title = if name.is_empty() { "total" } else { name };
         let column = Column::new(title, "number", rows, |row| match row.points(name) {
+            _ if row.member.standing.is_excused(name) => "excused".to_owned(),
             points if points == Points::default() => String::new(),
             points => points.format_short(),
         });

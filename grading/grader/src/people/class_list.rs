@@ -2,7 +2,7 @@
 
 use super::columns::{self, Columns, Field};
 use super::extensions::DeadlineColumns;
-use super::{Extension, Rubric, cells, roles, teams};
+use super::{Extension, Rubric, Standing, cells, roles, standing, teams};
 use crate::naming::fuzzy_key;
 use anyhow::{Context, anyhow, bail};
 use csv::{ReaderBuilder, StringRecord};
@@ -33,6 +33,8 @@ pub struct Person {
     pub late_days: Option<u64>,
     /// The person's other IDs and logins.
     pub other_ids: Vec<String>,
+    /// Whether the person has left or is excused, and their teams for single labs.
+    pub standing: Standing,
 }
 
 impl Person {
@@ -148,6 +150,7 @@ impl ClassList {
             }
             let with_line_number = |error| anyhow!(", line {line}: {error:#}");
             let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
+            person.standing.has_left = standing::has_left(&table.titles, row);
             deadlines
                 .iter()
                 .try_for_each(|columns| columns.apply(row, &mut person))

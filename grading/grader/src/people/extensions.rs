@@ -5,7 +5,7 @@
 
 use super::cells::{clean, parse_days};
 use super::late::add_days;
-use super::{Person, Rubric};
+use super::{Person, Rubric, standing};
 use crate::dates::{self, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
@@ -57,6 +57,7 @@ struct Column {
 
 /// The columns about deadlines.
 pub(super) struct DeadlineColumns {
+    titles: StringRecord,
     columns: Vec<Column>,
     zone: TimeZone,
     order: Option<dates::Order>,
@@ -176,7 +177,7 @@ fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
 }
 
 pub(super) fn is_about_deadlines(title: &str) -> bool {
-    interpret(title, false).is_some()
+    interpret(title, false).is_some() || standing::is_read(title)
 }
 
 fn looks_relevant(title: &str) -> bool {
@@ -198,6 +199,7 @@ impl DeadlineColumns {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
         let mut columns = DeadlineColumns {
+            titles: titles.clone(),
             columns: Vec::new(),
             zone,
             order: None,
@@ -222,7 +224,7 @@ impl DeadlineColumns {
                     columns.notes.push(column.describe(rubric));
                     columns.columns.push(column);
                 }
-                None if looks_relevant(&title) => columns.notes.push(format!(
+                None if looks_relevant(&title) && !standing::is_read(&title) => columns.notes.push(format!(
                     "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 \
                      extension (hours)` or `lab2 deadline`, and enter numbers or dates"
                 )),
@@ -236,7 +238,7 @@ impl DeadlineColumns {
         Ok(columns)
     }
 
-    /// Gives a person the extensions and the budget in their row.
+    /// Gives a person the extensions, the budget, the excuses and the teams in their row.
     pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
         for column in &self.columns {
             if let Err(error) = self.read(column, row, person) {
@@ -246,7 +248,7 @@ impl DeadlineColumns {
                 );
             }
         }
-        Ok(())
+        person.standing.read(&self.titles, row)
     }
 
     fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
@@ -304,7 +306,7 @@ impl DeadlineColumns {
     }
 }
 
-fn is_empty(cell: &str) -> bool {
+pub(super) fn is_empty(cell: &str) -> bool {
     ["", "-", "--", "n/a", "na", "nan", "none"]
         .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
 }
@@ -328,7 +330,7 @@ impl Column {
     }
 }
 
-fn covers(scope: &str, part: &str) -> bool {
+pub(super) fn covers(scope: &str, part: &str) -> bool {
     scope.is_empty() || scope == part || scope == lab(part)
 }
 

@@ -99,7 +99,7 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let without_submission: Vec<String> = matches
         .people
         .iter()
-        .filter(|student| student.submission.is_none())
+        .filter(|student| student.submission.is_none() && !student.person.standing.has_left)
         .map(|student| student.person.display_name())
         .collect();
     if !without_submission.is_empty() {

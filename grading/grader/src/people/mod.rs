@@ -18,6 +18,7 @@ mod index;
 mod late;
 mod link;
 mod roles;
+mod standing;
 mod teams;
 mod times;
 
@@ -28,6 +29,7 @@ pub(crate) use index::Index;
 pub use late::Lateness;
 pub(crate) use late::{add_days, days_late, format_time, is_before_last_day};
 pub use link::{MatchedClass, MatchedStudent, link};
+pub use standing::Standing;
 pub use starter::course::{LastDay, LateRule, Rubric};
 pub use times::Times;
 

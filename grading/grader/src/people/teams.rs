@@ -42,7 +42,7 @@ const NO_GROUP_PLACEHOLDERS: [&str; 27] = [
 const SEPARATORS: [char; 3] = [',', ';', '|'];
 
 /// Returns whether this is a placeholder for "no group".
-fn is_placeholder(group: &str) -> bool {
+pub(super) fn is_placeholder(group: &str) -> bool {
     NO_GROUP_PLACEHOLDERS.contains(&normalize(group).trim_matches(['(', ')', '[', ']', '<', '>']))
 }
 

@@ -5,6 +5,7 @@ mod class_list;
 mod late;
 mod link;
 mod rubric;
+mod standing;
 
 use grader::people::ClassList;
 

@@ -58,6 +58,7 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
         );
     };
     let mut people = ClassList::load_people(&path)?;
+    people.retain(|person| !person.standing.has_left);
 
     if let Some(pattern) = &arguments.url {
         if !pattern.contains("{id}") && !pattern.contains("{group}") {

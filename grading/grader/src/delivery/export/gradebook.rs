@@ -177,7 +177,9 @@ impl Sheet {
             let points = row.points(scope);
             let name = self.name(*person);
             let old = self.table.cell(row_index, column);
-            if CANVAS_LOCKED_CELLS.contains(&old.as_str()) {
+            if CANVAS_LOCKED_CELLS.contains(&old.as_str())
+                || row.member.standing.has_lower_maximum(scope)
+            {
                 excused.push(name);
             } else if !missing_is_zero && (row.member.submission.is_none() || points.max == 0.0) {
                 not_submitted.push(name);
