@@ -25,6 +25,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     reject_nonempty(out)?;
     let workspace = Workspace::current()?;
     reject_inside_course(&workspace.root, out)?;
+
     let course = Course::load(&workspace.root).map_err(CliError::usage)?;
     let handout = Handout {
         course: course.as_ref(),
@@ -37,6 +38,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
     let (mut solved, solved_count) = handout.parts(&StudentFiles::load(&workspace.root)?)?;
     solved.truncate(solved_count);
+
     let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
         .map_err(|error| {
             CliError::failed(format!(
@@ -44,6 +46,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
                 out.display()
             ))
         })?;
+
     if let Some(message) = labs::kit_files::describe_left_out(&workspace.root)? {
         println!("{message}\n");
     }

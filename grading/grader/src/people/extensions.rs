@@ -206,6 +206,7 @@ impl DeadlineColumns {
             course_budget,
             notes: Vec::new(),
         };
+
         for (index, title) in titles.iter().map(clean).enumerate() {
             let column = interpret(&title, rubric.late_days.is_some())
                 .map(|(scope, meaning)| Column { index, title: title.clone(), scope, meaning });
@@ -231,6 +232,7 @@ impl DeadlineColumns {
                 None => {}
             }
         }
+
         let cells = rows
             .iter()
             .flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));

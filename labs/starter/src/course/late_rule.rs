@@ -13,7 +13,7 @@ use std::str::FromStr;
 pub enum LastDay {
     /// This many days after a student's own deadline.
     After(u64),
-    /// This date, for all parts and students.
+    /// This date, for all parts. A student's own later deadline still applies.
     On(Date),
 }
 
