@@ -103,7 +103,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     }
 
     // The grades of an earlier kit have no ledger yet.
-    Ledger::record(&store, &previous_grades)?;
+    Ledger::record(&store, &previous_grades.rows)?;
 
     // From here on, the grades say that they are incomplete, however this run ends.
     summary::keep_baseline(&store)?;

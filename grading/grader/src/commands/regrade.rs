@@ -2,9 +2,9 @@
 //! submitted for it, the same seeds, and the solutions that have been released.
 
 use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
-use crate::grades::ledger::Entry;
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
+use crate::grades::row::Entry;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;

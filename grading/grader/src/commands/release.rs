@@ -29,7 +29,7 @@ pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
 
     // What has been graded so far keeps its points, also in the grades of an earlier kit.
     let gradebook = Gradebook::load(&store)?;
-    Ledger::record(&store, &gradebook)?;
+    Ledger::record(&store, &gradebook.rows)?;
 
     let part = store.released()?.unwrap_or_default().max(part);
     let mut state = RunState::load(&store)?;

@@ -7,13 +7,14 @@
 use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
-use crate::grades::keep::{self, Kept};
-use crate::grades::late_days::{self, LateDays};
-use crate::grades::ledger::{Entries, Ledger};
+use crate::grades::keep;
+use crate::grades::late_days;
+use crate::grades::ledger::Ledger;
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab};
 use crate::grades::released::Releases;
+pub use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
@@ -29,31 +30,6 @@ use std::path::PathBuf;
 
 /// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC_FILE: &str = "rubric.json";
-
-/// A student's grade.
-#[derive(Clone, Debug, Default)]
-pub struct Row {
-    /// The student.
-    pub member: Member,
-    /// The results of the student's submission, scored according to the rubric.
-    pub student: Student,
-    /// Manual adjustments.
-    pub adjustments: Vec<Adjustment>,
-    /// The late penalty for each part.
-    pub late: BTreeMap<String, f64>,
-    /// The student's late days, if the course has a late-day budget.
-    pub late_days: Option<LateDays>,
-    /// Why this grade is incomplete or stale.
-    pub caveats: Vec<String>,
-    /// The parts for which work that was graded earlier still counts.
-    pub kept: BTreeMap<String, Kept>,
-    /// The parts whose points come from work that may be newer than the released solution.
-    pub after_release: Vec<String>,
-    /// The student's entries in the ledger.
-    pub entries: Entries,
-    /// The rules by which the grade was calculated.
-    pub rubric: Rubric,
-}
 
 /// The grades of a class.
 #[derive(Clone, Debug, Default)]

@@ -4,11 +4,10 @@
 //! Invariant: no part has fewer points than the recorded work earns under today's rules.
 
 use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::Row;
-use crate::grades::ledger::Entry;
 use crate::grades::member::Timing;
 use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, format_points};
 use crate::grades::released;
+use crate::grades::row::{Entry, Kept, Row};
 use crate::grades::run_state::{self, RunState};
 use crate::intake::{Concern, Flag, TimeSource};
 use crate::people::format_time;
@@ -18,15 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const MIN_DIFFERENCE: f64 = 0.005;
 pub(super) const NEW_SEEDS_REASON: &str =
     "The work that counts has not been graded with the new seeds yet.";
-
-/// A part for which the recorded work counts, although the usual rules select something else.
-#[derive(Clone, Copy, Debug)]
-pub struct Kept {
-    /// The seeds of the part's last run.
-    pub seeds: Seeds,
-    /// Whether the recorded work must be graded again to be comparable.
-    pub is_stale: bool,
-}
 
 /// A student's grade by the usual rules, and the recorded work that can replace its parts.
 struct Alternatives<'a> {

@@ -5,52 +5,18 @@
 //! - Reason: new tests, seeds and rules must still be able to lower points.
 //! - Rejected: storing points as a minimum, which secret seeds could never correct.
 
-use crate::grades::gradebook::{Gradebook, Member, Row};
-use crate::grades::member::Timing;
-use crate::grades::record::{PartResult, Student};
+use crate::grades::member::Member;
+use crate::grades::record::Student;
 use crate::grades::released;
+use crate::grades::row::{Entries, Entry, Row};
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 const FILE: &str = "ledger.json";
-
-/// The work that counts for one part of a student's grade.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Entry {
-    /// The ID of the submission.
-    pub submission: String,
-    /// The results without the rubric's points. Their `files` identify the version.
-    pub result: PartResult,
-    /// When a run first counted this version.
-    pub(super) first_seen: Timestamp,
-    /// When a run first counted this version or an earlier one that passed the same tests.
-    pub(super) unchanged_since: Timestamp,
-    pub(super) timing: Option<Timing>,
-    /// With `delay`, the part's entry in [`Member::late`], for work without a timing.
-    pub(super) is_late: bool,
-    pub(super) delay: Option<i64>,
-    pub(super) own_late_days: Option<u64>,
-    /// The course's rules at the time, to tell a changed rule from a withdrawn extension.
-    pub(super) deadline: Option<Timestamp>,
-    pub(super) grace: SignedDuration,
-    /// Whether staff have decided that nothing with fewer points replaces this.
-    pub(super) is_confirmed: bool,
-}
-
-impl Entry {
-    /// Returns whether a result is for the same version, or passes the same tests.
-    pub(super) fn is_like(&self, result: &PartResult) -> bool {
-        let old = self.result.results.iter().map(|test| test.status);
-        self.result.files == result.files || old.eq(result.results.iter().map(|test| test.status))
-    }
-}
-
-/// The entries of a student, by part.
-pub type Entries = BTreeMap<String, Entry>;
 
 /// The entries of a class, by student ID. Students who have left keep theirs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -83,12 +49,12 @@ impl Ledger {
     }
 
     /// Records the work that counts in these grades.
-    pub(crate) fn record(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
+    pub(crate) fn record(store: &Store, rows: &[Row]) -> Result<(), CliError> {
         let old = Ledger::load(store)?;
         let unfinished = RunState::load(store)?.unfinished;
         let mut new = old.clone();
 
-        for row in gradebook.rows.iter().filter(|row| !row.student.parts.is_empty()) {
+        for row in rows.iter().filter(|row| !row.student.parts.is_empty()) {
             let mut entries = row.entries.clone();
             let versions = stored_versions(store, &row.member)?;
             for (part, result) in &row.student.parts {

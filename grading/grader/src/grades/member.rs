@@ -3,7 +3,7 @@
 
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
-use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
+use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::error::CliError;
@@ -148,7 +148,7 @@ impl Member {
     /// Shows the times in the flags in the course's zone.
     pub(crate) fn localize_flags(&mut self, rubric: &Rubric) {
         for flag in self.flags.values_mut().flatten() {
-            flag.localize(&rubric.time_zone());
+            flag.format_times(|time| format_time(&rubric.time_zone(), time));
         }
     }
 

@@ -16,6 +16,7 @@ pub mod member;
 pub mod questions;
 pub mod record;
 pub mod released;
+pub mod row;
 pub mod run_state;
 pub(crate) mod spreadsheet;
 pub mod store;

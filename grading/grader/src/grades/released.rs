@@ -4,8 +4,10 @@
 
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Verdict;
-use crate::grades::gradebook::{Member, Row};
+use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Status, Student, format_points};
+use crate::grades::row::Row;
+use crate::grades::run_state::is_pending;
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, TimeSource};
 use crate::runner::kit::Kit;
@@ -118,8 +120,7 @@ impl Releases {
         for (part, result) in &mut version.parts {
             let is_accepted = self.verdict(&version.id, part) == Some(Verdict::Grade)
                 || choices.accepts_solution(&version.id, part);
-            if self.is_match(part, result) && !is_accepted && !super::run_state::is_pending(result)
-            {
+            if self.is_match(part, result) && !is_accepted && !is_pending(result) {
                 result.override_tests(Status::Failed, WITHHELD_REASON);
             }
         }

@@ -76,7 +76,7 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     let gradebook = Gradebook::load(store)?;
-    Ledger::record(store, &gradebook)?;
+    Ledger::record(store, &gradebook.rows)?;
     let grades = Grades {
         format: FORMAT_VERSION,
         caveats: gradebook.caveats.clone(),

@@ -7,10 +7,9 @@ use super::git::RepositoryError;
 use super::names::display_name;
 use super::repository::{Change, Repository};
 use super::{Submission, lfs};
-use crate::people;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::Offset;
 use labs::student_files::{OWN_CORE, StudentFiles};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -59,9 +58,9 @@ impl Flag {
         matches!(self.concern, Concern::Time { claimed: None, .. })
     }
 
-    /// Converts the times in the message to a zone. Stored messages use UTC, so that a dismissed
-    /// flag stays the same if the course's zone changes.
-    pub(crate) fn localize(&mut self, zone: &TimeZone) {
+    /// Formats the times in the message again. Stored messages use UTC, so that a dismissed flag
+    /// stays the same if the course's zone changes.
+    pub(crate) fn format_times(&mut self, format: impl Fn(Timestamp) -> String) {
         let mut message = String::new();
         for piece in self.message.split_inclusive(" UTC") {
             let start = piece.len().saturating_sub("2026-10-01 23:59 UTC".len());
@@ -69,7 +68,7 @@ impl Flag {
             match DateTime::strptime(TIME_FORMAT, end)
                 .and_then(|time| Offset::UTC.to_timestamp(time))
             {
-                Ok(time) => message += &format!("{before}{}", people::format_time(zone, time)),
+                Ok(time) => message += &format!("{before}{}", format(time)),
                 Err(_) => message += piece,
             }
         }

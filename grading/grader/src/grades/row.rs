@@ -1,0 +1,77 @@
+//! A student's grade, and the record of the work that it is based on. `gradebook` calculates it.
+
+use crate::grades::late_days::LateDays;
+use crate::grades::member::{Member, Timing};
+use crate::grades::record::{PartResult, Seeds, Student};
+use crate::people::{Adjustment, Rubric};
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A student's grade.
+#[derive(Clone, Debug, Default)]
+pub struct Row {
+    /// The student.
+    pub member: Member,
+    /// The results of the student's submission, scored according to the rubric.
+    pub student: Student,
+    /// Manual adjustments.
+    pub adjustments: Vec<Adjustment>,
+    /// The late penalty for each part.
+    pub late: BTreeMap<String, f64>,
+    /// The student's late days, if the course has a late-day budget.
+    pub late_days: Option<LateDays>,
+    /// Why this grade is incomplete or stale.
+    pub caveats: Vec<String>,
+    /// The parts for which work that was graded earlier still counts.
+    pub kept: BTreeMap<String, Kept>,
+    /// The parts whose points come from work that may be newer than the released solution.
+    pub after_release: Vec<String>,
+    /// The student's entries in the ledger.
+    pub entries: Entries,
+    /// The rules by which the grade was calculated.
+    pub rubric: Rubric,
+}
+
+/// A part for which the recorded work counts, although the usual rules select something else.
+#[derive(Clone, Copy, Debug)]
+pub struct Kept {
+    /// The seeds of the part's last run.
+    pub seeds: Seeds,
+    /// Whether the recorded work must be graded again to be comparable.
+    pub is_stale: bool,
+}
+
+/// The work that counts for one part of a student's grade.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The ID of the submission.
+    pub submission: String,
+    /// The results without the rubric's points. Their `files` identify the version.
+    pub result: PartResult,
+    /// When a run first counted this version.
+    pub(super) first_seen: Timestamp,
+    /// When a run first counted this version or an earlier one that passed the same tests.
+    pub(super) unchanged_since: Timestamp,
+    pub(super) timing: Option<Timing>,
+    /// With `delay`, the part's entry in [`Member::late`], for work without a timing.
+    pub(super) is_late: bool,
+    pub(super) delay: Option<i64>,
+    pub(super) own_late_days: Option<u64>,
+    /// The course's rules at the time, to tell a changed rule from a withdrawn extension.
+    pub(super) deadline: Option<Timestamp>,
+    pub(super) grace: SignedDuration,
+    /// Whether staff have decided that nothing with fewer points replaces this.
+    pub(super) is_confirmed: bool,
+}
+
+impl Entry {
+    /// Returns whether a result is for the same version, or passes the same tests.
+    pub(super) fn is_like(&self, result: &PartResult) -> bool {
+        let old = self.result.results.iter().map(|test| test.status);
+        self.result.files == result.files || old.eq(result.results.iter().map(|test| test.status))
+    }
+}
+
+/// The entries of a student, by part.
+pub type Entries = BTreeMap<String, Entry>;
