@@ -8,6 +8,7 @@ use grader::people::Rubric;
 use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::prepared::{KitArtifacts, test_programs};
+use grader::runner::session::hide_new_secret_tests;
 use grader::runner::workshop::{JUDGE, SERVICE};
 use labs::files::{self, Files};
 use labs::upgrade::kit_record::{self, KitRecord};
@@ -91,7 +92,9 @@ fn publishing_reveals_a_parts_secret_tests_and_students_can_add_them() {
     let mut ana = student("ana", [Status::Passed, Status::Failed], "It voted twice.");
     lab2a(&mut ana).results[1].test = "lab2a_vote".to_owned();
     let (folder, store) = store(&[ana]);
-    save_rubric(&store, &rubric(&kit, None));
+    // The last run was before the tests were added, and a regrade has run one.
+    save_rubric(&store, &Rubric::default());
+    hide_new_secret_tests(&store, &kit).expect("the folder is writable");
     write_grades(&store);
     assert!(!read_text(&folder, "reports/ana.html").contains("lab2a_vote"));
 

@@ -191,6 +191,7 @@ impl PreparedKit {
             self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
         let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar, .. } = self;
         workshop.limits = limits;
+        hide_new_secret_tests(store, &kit)?;
 
         let mut tests = artifacts.tests();
         tests.retain(|test| parts.contains(&test.part));
@@ -564,4 +565,19 @@ impl Session<'_> {
         attempts.sort_by_key(|attempt| attempt.submitted.time);
         self.store.save_attempts(id, &attempts)
     }
+}
+
+/// Hides the secret tests that were added after the last run. A regrade runs them under that run's
+/// rules, which would show them.
+///
+/// # Errors
+/// Returns an error if the grades folder cannot be read or written.
+pub fn hide_new_secret_tests(store: &Store, kit: &Kit) -> Result<(), CliError> {
+    let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+    let old_count = rubric.hidden.len();
+    rubric.hidden.extend(kit.secret_tests.iter().map(|test| test.listed.name.clone()));
+    if rubric.hidden.len() == old_count {
+        return Ok(());
+    }
+    store.write_json(&store.path.join(RUBRIC_FILE), &rubric)
 }
