@@ -31,6 +31,7 @@ pub(super) fn main(
         class: returned_dir.to_owned(),
         out: grades.clone(),
         part: vec![part.to_owned()],
+        is_exam: true,
         ..RunArguments::default()
     })?;
     let mut ungraded_count = 0;

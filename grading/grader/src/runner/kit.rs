@@ -97,7 +97,7 @@ impl Kit {
         Ok(Kit { root, course, secret_tests, starter, cores, student_files, reference, version })
     }
 
-    /// Removes the secret tests, for an autograder that students can read.
+    /// Removes the secret tests, for an exam or an autograder that students can read.
     pub(crate) fn remove_secret_tests(&mut self) -> anyhow::Result<()> {
         self.secret_tests.clear();
         self.version = version(&self.root, &self.starter, &self.cores, &[])?;
