@@ -109,8 +109,23 @@ fn a_match_from_before_the_release_keeps_its_points() {
     assert!(points == 11.25 && flags.contains("solution, which would lower"), "{points} {flags}");
     assert_eq!(load_grades(&store).release_note(), None);
 
+    let own = Attempt { submitted: at_hour(-5), results: version(&store, CODE, [Failed, Passed]) };
+    store.save_attempts("ana", &[own]).expect("the folder is writable");
+    assert!(finish_run(&store).1.ends_with("The earlier work matches the released solution."));
     grade(&store, "settle ana lower");
-    assert_eq!(finish_run(&store).0, 0.0);
+    assert_eq!(finish_run(&store).0, 2.5);
+}
+
+#[test]
+fn a_merge_applies_the_release_that_the_machines_did_not_know() {
+    let (_machine_folder, machine) = store(&[]);
+    hand_in(&machine, &solution());
+    assert_eq!(write_grades(&machine).rows[0].points("").points, 11.25);
+    let (_folder, merged) = after_release();
+    let [from, to] = [&machine, &merged].map(|store| store.path.to_string_lossy());
+    let (code, output) = run_grade(kit().root, &["merge", &from, "--out", &to]);
+    assert_eq!(code, Some(0), "{output}");
+    assert_eq!(load_grades(&merged).rows[0].points("").points, 0.0);
 }
 
 #[test]

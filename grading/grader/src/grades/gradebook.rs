@@ -153,7 +153,7 @@ impl Gradebook {
 
             let mut row = results.row(member.clone(), own.clone(), &choices, &rubric);
             row.entries = ledger.entries(member, &members);
-            let mut row = keep::apply(row, &state, &decisions);
+            let mut row = keep::apply(row, &state, &decisions, &releases);
             if releases.has_matches() {
                 releases
                     .add_flags(&mut row, &unchecked.row(member.clone(), own, &choices, &rubric));

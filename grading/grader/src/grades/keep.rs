@@ -6,7 +6,7 @@
 use crate::grades::decisions::Decisions;
 use crate::grades::member::Timing;
 use crate::grades::record::{PartResult, Seeds, Status, Student, TestResult, format_points};
-use crate::grades::released;
+use crate::grades::released::{self, Releases};
 use crate::grades::row::{Entry, Kept, Row};
 use crate::grades::run_state::{self, RunState};
 use crate::intake::{Concern, Flag, TimeSource};
@@ -25,7 +25,12 @@ struct Alternatives<'a> {
 }
 
 /// Returns the row with the recorded work in place of anything that would lower a part's points.
-pub(super) fn apply(current: Row, state: &RunState, decisions: &Decisions) -> Row {
+pub(super) fn apply(
+    current: Row,
+    state: &RunState,
+    decisions: &Decisions,
+    releases: &Releases,
+) -> Row {
     let alternatives = Alternatives::new(&current, state, decisions);
     let mut kept: BTreeSet<&String> = alternatives.recorded.keys().copied().collect();
     let floor = alternatives.keeping(&kept);
@@ -44,7 +49,7 @@ pub(super) fn apply(current: Row, state: &RunState, decisions: &Decisions) -> Ro
     let mut row = alternatives.keeping(&kept);
     for part in &kept {
         let without = alternatives.keeping_all_but(&kept, part);
-        if let Some(flag) = alternatives.question(part, &row, &without) {
+        if let Some(flag) = alternatives.question(part, &row, &without, releases) {
             row.member.flags.entry((*part).clone()).or_default().push(flag);
         }
     }
@@ -104,7 +109,13 @@ impl<'a> Alternatives<'a> {
     }
 
     /// Returns what staff must decide about a kept part. `without` is the grade if they lower it.
-    fn question(&self, part: &String, row: &Row, without: &Row) -> Option<Flag> {
+    fn question(
+        &self,
+        part: &String,
+        row: &Row,
+        without: &Row,
+        releases: &Releases,
+    ) -> Option<Flag> {
         let entry = &self.current.entries[part];
         let newest = &self.current.student.parts[part];
         let held = newest.results.iter().find(|test| test.status == Status::NotGraded);
@@ -124,6 +135,9 @@ impl<'a> Alternatives<'a> {
         }
         let cause = cause(self.current, row, part);
         let mut message = format!("{cause}, which would lower {}.", losses.join(" and "));
+        if releases.is_match(part, &entry.result) && !released::is_withheld(newest) {
+            message += " The earlier work matches the released solution.";
+        }
         let gain = without.points("").points - row.points("").points;
         if gain > MIN_DIFFERENCE {
             message += &format!(" The total would rise by {}.", format_points(gain));

@@ -16,6 +16,7 @@ use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::grades::summary::report;
 use crate::people::Adjustments;
+use crate::runner::kit::Kit;
 use crate::runner::seeds;
 use labs::error::CliError;
 use serde_json::Value;
@@ -94,11 +95,20 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     for folder in &folders {
         RunState::reset(&out, out.released()?.max(folder.released()?))?;
         Choices::copy(folder, &out)?;
-        Ledger::copy(folder, &out)?;
+        // A machine that did not know about a release may have recorded copies of the solution.
+        if folder.released()? >= out.released()? {
+            Ledger::copy(folder, &out)?;
+        }
         Releases::copy(folder, &out)?;
         for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }
+    }
+
+    if out.released()?.is_some()
+        && let Ok(kit) = Kit::discover()
+    {
+        Releases::compare(&out, &kit)?;
     }
     report(&out, &summary::write(&out)?);
     Ok(ExitCode::SUCCESS)
