@@ -1,5 +1,6 @@
 //! Tests of the grader: a single program with one module per topic.
 
+mod course;
 #[cfg(unix)]
 mod crashes;
 mod deadlines;
@@ -11,6 +12,7 @@ mod people;
 mod printing;
 mod regrade;
 mod selftest;
+mod solutions;
 mod staff;
 mod support;
 mod term;

@@ -4,6 +4,7 @@ use labs::progress::{
     Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions,
     render,
 };
+use labs::syllabus::Syllabus;
 use scenario::line::{Cause, CauseKind};
 
 const FILE: &str = r#"
@@ -69,7 +70,7 @@ fn edited(mut part: PartProgress) -> PartProgress {
 }
 
 fn next(parts: &[PartProgress]) -> String {
-    match (Course { parts: parts.to_vec() }).next() {
+    match (Course { parts: parts.to_vec(), ..Course::default() }).next() {
         NextTask::Write(_, function) => format!("write {}", function.name),
         NextTask::Fix(_, test) => format!("fix {}", test.name),
         NextTask::Run(part) => format!("run {}", part.lab),
@@ -140,7 +141,7 @@ fn the_progress_report_is_rendered() {
         part("lab1", 7, 7, &[Passed, Passed]),
         edited(part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])),
     ];
-    let report = render(&Course { parts });
+    let report = render(&Course { parts, ..Course::default() });
     let expected = "\
 part    functions written       tests passed        points
 lab1               7 of 7             2 of 2      10 of 10
@@ -167,7 +168,7 @@ Next: write lab2a_f2 for lab2a.
 fn unknown_points_are_reported_as_unknown() {
     let mut unbuilt_part = part("lab1", 0, 1, &[Outcome::Unknown]);
     unbuilt_part.tests[0].points = None;
-    let report = render(&Course { parts: vec![unbuilt_part] });
+    let report = render(&Course { parts: vec![unbuilt_part], ..Course::default() });
     assert!(
         report.contains("lab1               0 of 1             0 of 1       unknown\n"),
         "{report}"
@@ -192,7 +193,10 @@ fn the_points_include_deductions_and_the_cap() {
         with_last_test("lab2c", Unknown, CauseKind::Rule, false),
         with_last_test("lab4a", Failed(0), CauseKind::NotImplemented, false),
     ];
-    let report = render(&Course { parts }).split_whitespace().collect::<Vec<_>>().join(" ");
+    let report = render(&Course { parts, ..Course::default() })
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     for expected in [
         "lab2a 1 of 1 2 of 3 9 of 10",
         "lab2b 1 of 1 2 of 3 5 of 10",
@@ -204,4 +208,21 @@ fn the_points_include_deductions_and_the_cap() {
     ] {
         assert!(report.contains(expected), "{expected}\n{report}");
     }
+}
+
+#[test]
+fn progress_shows_the_courses_points_and_deadline() {
+    use Outcome::{Failed, Passed};
+    let parts = vec![part("lab2a", 4, 4, &[Passed, Failed(3), Passed])];
+    let syllabus = Syllabus {
+        points: [("lab2a_00_test".to_owned(), 1.5)].into(),
+        dropped: ["lab2a_02_test".to_owned()].into(),
+        deadlines: [("lab2a".to_owned(), "2026-10-01 23:59 UTC".to_owned())].into(),
+        secret_points: [("lab2a".to_owned(), 2.0)].into(),
+        ..Syllabus::default()
+    };
+    let report = render(&Course { parts, syllabus });
+    assert!(report.contains(" 1.5 of 6.5\n"), "{report}");
+    let notes = "lab2a is due on 2026-10-01 23:59 UTC. Secret tests add 2 points to lab2a.";
+    assert!(report.contains(notes), "{report}");
 }

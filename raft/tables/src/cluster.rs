@@ -120,8 +120,26 @@ pub(crate) struct World {
     nodes: Vec<Node>,
     /// The calls that will be reported as failed, and when.
     lost_calls: VecDeque<(Ms, Packet)>,
-    /// The number of messages since the last timer or request.
-    message_count: u32,
+    burst: Burst,
+}
+
+/// The messages since the last timer or request.
+#[derive(Clone, Copy, Default)]
+struct Burst {
+    count: u32,
+    furthest_chunk: u64,
+}
+
+impl Burst {
+    /// Counts a message. Chunks may be tiny, so a transfer that advances starts the count again.
+    fn add(&mut self, req: &Req) {
+        match req {
+            Req::Install(args) if args.offset > self.furthest_chunk => {
+                *self = Burst { count: 0, furthest_chunk: args.offset };
+            }
+            _ => self.count += 1,
+        }
+    }
 }
 
 pub(crate) struct Cluster {
@@ -260,7 +278,7 @@ impl Cluster {
         input: &dyn Fn(u64) -> Input,
     ) -> ScenarioResult {
         self.world.last_id += 1;
-        self.world.message_count = 0;
+        self.world.burst = Burst::default();
         let input = input(self.world.last_id);
         let answers = &mut self.world.nodes[position(server)].answers;
         match input {
@@ -275,7 +293,7 @@ impl Cluster {
 
     /// Fires a timer now, if it is running.
     pub(crate) fn fire(&mut self, server: Server, timer: Timer) -> ScenarioResult {
-        self.world.message_count = 0;
+        self.world.burst = Burst::default();
         match self.world.nodes[position(server)].timers[timer as usize].take() {
             Some(_) => self.step(server, Input::Timer(timer), None),
             None => Ok(()),
@@ -348,8 +366,8 @@ impl Cluster {
             return Ok(());
         }
         let Packet { from, to, req, rep, stamp } = packet;
-        self.world.message_count += 1;
-        if self.world.message_count > MAX_MESSAGES {
+        self.world.burst.add(&req);
+        if self.world.burst.count > MAX_MESSAGES {
             return Err(unmet(
                 "§5.3",
                 format!(

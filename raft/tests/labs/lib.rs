@@ -22,6 +22,7 @@ mod mine;
 mod raw;
 mod record;
 mod script;
+mod secret;
 pub mod setup;
 
 use std::process::ExitCode;
@@ -60,6 +61,7 @@ pub fn scenarios() -> Vec<scenario::Scenario> {
         &lab4a::scenarios(),
         dimensions::LAB4A,
         &lab4b::scenarios(),
+        &secret::scenarios(),
     ]
     .concat()
 }

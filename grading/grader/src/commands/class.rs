@@ -1,19 +1,22 @@
-//! `cargo grade run`, `rerun`, `release` and `publish`.
+//! `cargo grade run`, `rerun` and `publish`.
 
-use crate::cli::{PublishArguments, ReleaseArguments, RerunArguments, RunArguments};
+use crate::cli::{PublishArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
 use crate::commands::dry_run;
-use crate::commands::regrade::Regrade;
+use crate::commands::regrade::{self, Regrade};
 use crate::commands::staleness;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::Student;
 use crate::grades::record::is_selected;
+use crate::grades::released::Releases;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
 use crate::intake::{self, ClassContents, Concern, Flag};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
+use crate::runner::hidden;
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::OriginalTests;
 use crate::runner::prepared::KitArtifacts;
@@ -23,14 +26,13 @@ use crate::runner::workshop::CourseLimits;
 use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
-use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Names of a class's optional files.
-const CLASS_LIST: &str = "class.csv";
-const RUBRIC: &str = "rubric.toml";
+pub(super) const CLASS_LIST: &str = "class.csv";
+pub(super) const RUBRIC: &str = "rubric.toml";
 const TIMES: &str = "times.csv";
 
 /// The paths of the class list and the list of times.
@@ -50,7 +52,11 @@ impl ListPaths {
 
 /// Runs `run`.
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
-    let kit = Kit::discover()?;
+    let mut kit = Kit::discover()?;
+    if arguments.is_exam {
+        kit.course = None;
+        kit.remove_secret_tests()?;
+    }
     let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
     let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
     // Unlike the class list, times belong to one download, so they are not looked for in the grades
@@ -65,7 +71,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
     }
     // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
-    Gradebook::load(&store)?;
+    let previous_grades = Gradebook::load(&store)?;
     let graded_students = store.students()?;
     let mut state = RunState::load(&store)?;
     state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
@@ -82,21 +88,24 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
     let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
     // If the file has been removed, the rules from the last run still apply.
-    let read_rubric = |tests: &[Listed]| match &rubric_path {
-        Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
-        None => Ok(store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default()),
-    };
+    let last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::stored_tests(&kit);
     OriginalTests::from_results(&graded_students).restore(&mut tests);
-    let planned_rubric = read_rubric(&tests)?;
-    let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
-    let hashes = inspect(&mut contents, &kit, &parts, state.solved.as_deref());
+    let planned_rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
+    let (roster, matches) =
+        match_submissions(&mut contents, &files, &planned_rubric, &kit, &parts)?;
+    // A real run compares every version with the solutions once it is graded.
+    let solved = state.solved.as_deref().filter(|_| arguments.dry_run);
+    let hashes = inspect(&mut contents, &kit, &parts, solved);
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
         dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
         return Ok(ExitCode::SUCCESS);
     }
+
+    // The grades of an earlier kit have no ledger yet.
+    Ledger::record(&store, &previous_grades.rows)?;
 
     // From here on, the grades say that they are incomplete, however this run ends.
     summary::keep_baseline(&store)?;
@@ -104,9 +113,10 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     state.save(&store)?;
     summary::write(&store)?;
 
-    let mut prepared_kit = PreparedKit::new(kit, options)?;
+    let mut prepared_kit = PreparedKit::new(kit.clone(), options.clone())?;
     prepared_kit.restrict_tests(&graded_students);
-    let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
+    let tests = &prepared_kit.artifacts.listed_tests;
+    let mut rubric = prepared_kit.kit.rubric(tests, rubric_path.as_deref(), last_rubric)?;
     rubric.apart |= arguments.apart;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
@@ -121,9 +131,14 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let submissions =
         machines::select_submissions(&arguments.machines, &store, contents.submissions.clone())?;
     let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
+    let [rubric_input, people_input] =
+        [&rubric_path, &files.people].map(|path| path.as_deref().map(staleness::absolute));
     let lists = [(rubric_path, RUBRIC), (files.people, CLASS_LIST), (files.times, TIMES)];
     let lists = lists.map(|(path, name)| path.unwrap_or_else(|| arguments.class.join(name)));
+    let lists = [&lists[..], &[prepared_kit.kit.root.join(starter::course::PATH)]].concat();
     state.inputs = Inputs::record(&arguments.class, hashes, &lists);
+    state.inputs.rubric = rubric_input;
+    state.inputs.people = people_input;
     state.changes = Changes::default();
     for part in &parts {
         state.plan(
@@ -138,6 +153,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     summary::write(&store)?;
 
     prepared_kit.grade(&store, seeds, &Vec::from_iter(submissions.into_iter().map(Work::New)))?;
+    Releases::compare(&store, &kit)?;
+    regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
     RunState::finish(&store, &parts)?;
     diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
     Ok(ExitCode::SUCCESS)
@@ -174,6 +191,7 @@ fn match_submissions(
     list_paths: &ListPaths,
     rubric: &Rubric,
     kit: &Kit,
+    parts: &[String],
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     for note in &rubric.notes {
         note!("{note}");
@@ -186,7 +204,7 @@ fn match_submissions(
     if has_local_times
         && rubric.zone.is_none()
         && !rubric.deadlines.is_empty()
-        && rubric.notes.is_empty()
+        && !rubric.notes.iter().any(|note| note.contains("time zone"))
     {
         note!(
             "the platform's timestamps have no time zone, so they are interpreted in this \
@@ -194,7 +212,10 @@ fn match_submissions(
              \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let (roster, times) = list_paths.load(rubric)?;
+    let (mut roster, times) = list_paths.load(rubric)?;
+    if let Some(roster) = &mut roster {
+        roster.prepare_for(parts).map_err(CliError::usage)?;
+    }
     if let Some(times) = times {
         let owners = people::link(roster.as_ref(), &contents.submissions);
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));
@@ -276,39 +297,38 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs `release`: records that students have the solutions up to a part.
-pub fn release(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
-    let part = arguments.part.to_lowercase();
-    Kit::discover()?.student_files.position(&part).map_err(CliError::usage)?;
-    let store = Store::create(&arguments.grades.grades)?;
-    let part = store.released()?.unwrap_or_default().max(part);
-    let mut state = RunState::load(&store)?;
-    state.solved = Some(part.clone());
-    state.save(&store)?;
-    say!(
-        "Recorded in {} that the solutions up to {part} are released. Later commands use this.",
-        store.path.display()
-    );
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Runs `publish`: reveals the failure reasons and secret seeds of a final run to students.
+/// Runs `publish`: reveals a final run's failure reasons and seeds, hidden results and secret tests.
 pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
+    let rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
 
     let parts = seeds::publish(&store, &arguments.part)?;
-    if parts.is_empty() {
+    // Students may still be working on a part without a final run, so it must be named.
+    let prefixes = if arguments.part.is_empty() { &parts } else { &arguments.part };
+    let tests = hidden::publish(&store, &rubric, prefixes)?;
+    if parts.is_empty() && tests.is_empty() {
         return Err(CliError::usage(
             "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts \
-             have none",
+             have none. To publish the hidden tests of another run, name their part with --part",
         ));
     }
     staleness::check(&store, None)?;
     summary::warn(&summary::write(&store)?);
-    say!(
-        "The reports in {} now include the seeds of {}.",
-        store.path.join("reports").display(),
-        parts.join(", ")
-    );
+
+    let reports = store.path.join("reports");
+    if !parts.is_empty() {
+        say!("The reports in {} now include the seeds of {}.", reports.display(), parts.join(", "));
+    }
+    if tests.is_empty() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    say!("The reports in {} now show {}.", reports.display(), Vec::from_iter(tests).join(", "));
+    if let Some(path) = hidden::write_secret_tests(&store, &Kit::discover()?)? {
+        say!(
+            "Send {} to your students. With `cargo labs add-tests FILE`, they can replay failures \
+             of the secret tests.",
+            path.display()
+        );
+    }
     Ok(ExitCode::SUCCESS)
 }

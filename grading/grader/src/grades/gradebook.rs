@@ -4,12 +4,17 @@
 //! members, and students without a submission also get a row. All grade files and tables are
 //! generated from these rows.
 
+use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
-use crate::grades::late_days::{self, LateDays};
+use crate::grades::keep;
+use crate::grades::late_days;
+use crate::grades::ledger::Ledger;
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab};
+use crate::grades::released::Releases;
+pub use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
@@ -21,26 +26,10 @@ use labs::error::CliError;
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 /// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC_FILE: &str = "rubric.json";
-
-/// A student's grade.
-#[derive(Clone, Debug, Default)]
-pub struct Row {
-    /// The student.
-    pub member: Member,
-    /// The results of the student's submission, scored according to the rubric.
-    pub student: Student,
-    /// Manual adjustments.
-    pub adjustments: Vec<Adjustment>,
-    /// The late penalty for each part.
-    pub late: BTreeMap<String, f64>,
-    /// The student's late days, if the course has a late-day budget.
-    pub late_days: Option<LateDays>,
-    /// Why this grade is incomplete or stale.
-    pub caveats: Vec<String>,
-}
 
 /// The grades of a class.
 #[derive(Clone, Debug, Default)]
@@ -53,6 +42,52 @@ pub struct Gradebook {
     pub unmatched_adjustments: Vec<Adjustment>,
     /// Why the grades are incomplete or stale, without names.
     pub caveats: Vec<String>,
+    /// The grades folder, for the commands that messages recommend.
+    pub folder: PathBuf,
+}
+
+/// The results of all versions of all submissions, by submission ID.
+#[derive(Clone)]
+struct Results {
+    newest: BTreeMap<String, Student>,
+    attempts: BTreeMap<String, Vec<Attempt>>,
+}
+
+impl Results {
+    fn withhold_matches(&mut self, releases: &Releases, choices: &Choices) {
+        let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
+        for version in self.newest.values_mut().chain(earlier) {
+            releases.withhold(version, choices);
+        }
+    }
+
+    /// Returns a student's grade by the usual rules.
+    fn row(
+        &self,
+        mut member: Member,
+        adjustments: Vec<Adjustment>,
+        choices: &Choices,
+        rubric: &Rubric,
+    ) -> Row {
+        let newest = member.submission.as_ref().and_then(|id| self.newest.get(id));
+        let mut student = newest.cloned().unwrap_or_default();
+        for (part, id) in &member.earlier {
+            let result = self.newest.get(id).and_then(|other| other.parts.get(part)).cloned();
+            student.parts.extend(result.map(|result| (part.clone(), result)));
+            // The combined results no longer correspond to a single submission.
+            student.id.clone_from(&member.id);
+        }
+
+        let Member { standing, late, timing, flags, .. } = &mut member;
+        student.parts.retain(|part, _| !standing.is_excused(part));
+        late.retain(|part, _| !standing.is_excused(part));
+        timing.retain(|part, _| !standing.is_excused(part));
+        flags.retain(|part, _| !standing.is_excused(part));
+
+        choices.apply(&mut member, &student);
+        attempts::choose(&mut member, &mut student, &self.attempts, rubric);
+        Row::new(member, student, adjustments, rubric)
+    }
 }
 
 impl Gradebook {
@@ -61,7 +96,8 @@ impl Gradebook {
     /// # Errors
     /// Returns an error if one of its files cannot be read.
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
-        let rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+        let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+        rubric.hidden = &rubric.hidden - &crate::runner::hidden::published(store)?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
         let mut students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
@@ -100,19 +136,15 @@ impl Gradebook {
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
-        let row = |(position, mut member): (usize, Member)| {
-            let mut student = member
-                .submission
-                .as_ref()
-                .and_then(|id| students.get(id))
-                .cloned()
-                .unwrap_or_default();
-            for (part, id) in &member.earlier {
-                let result = students.get(id).and_then(|other| other.parts.get(part)).cloned();
-                student.parts.extend(result.map(|result| (part.clone(), result)));
-                // The combined results no longer correspond to a single submission.
-                student.id.clone_from(&member.id);
-            }
+
+        let ledger = Ledger::load(store)?;
+        let releases = Releases::load(store)?;
+        let unchecked = Results { newest: students, attempts };
+        let mut results = unchecked.clone();
+        results.withhold_matches(&releases, &choices);
+
+        let mut rows = Vec::new();
+        for (position, member) in members.iter().enumerate() {
             // An adjustment refers to a student or to a whole group's submission. If a student and
             // a submission have the same ID, the student takes precedence.
             let is_for_member = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
@@ -124,12 +156,19 @@ impl Gradebook {
             };
             let valid_adjustments =
                 adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
-            let own_adjustments = valid_adjustments.filter(is_for_member).cloned().collect();
-            choices.apply(&mut member, &student);
-            attempts::choose(&mut member, &mut student, &attempts, &rubric);
-            Row::new(member, student, own_adjustments, &rubric)
-        };
-        let mut rows: Vec<Row> = members.into_iter().enumerate().map(row).collect();
+            let own: Vec<Adjustment> = valid_adjustments.filter(is_for_member).cloned().collect();
+
+            let mut row = results.row(member.clone(), own.clone(), &choices, &rubric);
+            row.entries = ledger.entries(member, &members);
+            let mut row = keep::apply(row, &state, &decisions, &releases);
+            if releases.has_matches() {
+                releases
+                    .add_flags(&mut row, &unchecked.row(member.clone(), own, &choices, &rubric));
+            }
+            row.after_release = releases.later_parts(&row);
+            rows.push(row);
+        }
+
         let is_counted =
             |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
         let unmatched = adjustments
@@ -138,14 +177,20 @@ impl Gradebook {
             .filter(|adjustment| !is_counted(adjustment))
             .cloned()
             .collect();
+        rows.retain(|row| !row.member.standing.has_left);
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| {
-                row.member.submission.as_ref().is_none_or(|id| students.contains_key(id))
+                row.member.submission.as_ref().is_none_or(|id| results.newest.contains_key(id))
             });
         }
-        let mut gradebook =
-            Gradebook { rows, rubric, unmatched_adjustments: unmatched, caveats: Vec::new() };
+        let mut gradebook = Gradebook {
+            rows,
+            rubric,
+            unmatched_adjustments: unmatched,
+            caveats: Vec::new(),
+            folder: store.path.clone(),
+        };
         state.add_caveats(&mut gradebook);
         Ok(gradebook)
     }
@@ -188,16 +233,23 @@ impl Row {
     /// Calculates a student's grade. Every table, page and export gets its points from such a row.
     pub fn new(
         member: Member,
-        mut student: Student,
+        student: Student,
         adjustments: Vec<Adjustment>,
         rubric: &Rubric,
     ) -> Row {
-        student.apply_rubric(rubric);
-        let late = late_days::penalties(&member, &student, rubric);
-        let late_days = late_days::balance(&member, rubric);
-        let mut row = Row { member, student, adjustments, late, late_days, caveats: Vec::new() };
+        let mut row =
+            Row { member, student, adjustments, rubric: rubric.clone(), ..Row::default() };
+        row.score();
         row.drop_harmless_flags();
+        row.member.localize_flags(rubric);
         row
+    }
+
+    /// Applies the rubric and the late rules to the results.
+    pub(super) fn score(&mut self) {
+        self.student.apply_rubric(&self.rubric);
+        self.late = late_days::penalties(&self.member, &self.student, &self.rubric);
+        self.late_days = late_days::balance(&self.member, &self.rubric);
     }
 
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name
@@ -269,12 +321,14 @@ impl Row {
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
             let description =
                 commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
-            let time = format_time(&jiff::tz::TimeZone::UTC, submitted.time);
+            let time = format_time(&self.rubric.time_zone(), submitted.time);
             Some(format!(
-                "For {part}, {description} of {time} counts, because later work earns no more \
-                 under the late rule."
+                "For {part}, {description} of {time} counts, because later work earns no more."
             ))
         });
+        let kept_parts = self.kept.keys().filter(|part| self.student.parts.contains_key(*part));
+        let kept_notes = kept_parts
+            .map(|part| format!("For {part}, the work that was graded earlier still counts."));
         let adjustments = self.adjustments.iter().map(|adjustment| {
             format!(
                 "{} points for {}: {}",
@@ -284,6 +338,8 @@ impl Row {
             )
         });
         earlier_version_notes
+            .chain(kept_notes)
+            .chain(self.member.standing.excuse())
             .chain(self.lateness())
             .chain(adjustments)
             .chain(self.caveats.clone())
@@ -300,6 +356,7 @@ impl Student {
     /// Gives the tests their points and deductions, and the parts their ceilings.
     pub(crate) fn apply_rubric(&mut self, rubric: &Rubric) {
         for part in self.parts.values_mut() {
+            part.results.retain(|result| !rubric.dropped.contains(&result.test));
             for result in &mut part.results {
                 rubric.apply(result);
                 if part.conditions.scoring == Scoring::Original {

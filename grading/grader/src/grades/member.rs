@@ -3,7 +3,9 @@
 
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
-use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
+use crate::people::{
+    MatchedClass, MatchedStudent, Person, Rubric, Standing, days_late, format_time,
+};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::error::CliError;
@@ -53,6 +55,9 @@ pub struct Member {
     /// The student's own number of late days for the term, instead of the course's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_late_days: Option<u64>,
+    /// Whether the student has left or is excused, and their teams for single labs.
+    #[serde(default, skip_serializing_if = "Standing::is_default")]
+    pub standing: Standing,
     /// What staff should decide, by part.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub flags: BTreeMap<String, Vec<Flag>>,
@@ -145,7 +150,14 @@ impl Member {
         }
     }
 
-    fn forget_timing(&mut self, part: &str) {
+    /// Shows the times in the flags in the course's zone.
+    pub(crate) fn localize_flags(&mut self, rubric: &Rubric) {
+        for flag in self.flags.values_mut().flatten() {
+            flag.format_times(|time| format_time(&rubric.time_zone(), time));
+        }
+    }
+
+    pub(super) fn forget_timing(&mut self, part: &str) {
         self.late.remove(part);
         self.due.remove(part);
         self.timing.remove(part);
@@ -179,6 +191,17 @@ impl Member {
     /// Returns the submission that counts for a part.
     pub(crate) fn submission_for(&self, part: &str) -> Option<&String> {
         self.earlier.get(part).or(self.submission.as_ref())
+    }
+
+    /// Returns the submission that the last run assigned for a part, even if other work is kept.
+    pub(crate) fn usual_submission(
+        &self,
+        store: &Store,
+        part: &str,
+    ) -> Result<Option<String>, CliError> {
+        let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+        let stored = members.iter().find(|other| other.id == self.id && other.submission.is_some());
+        Ok(stored.unwrap_or(self).submission_for(part).cloned())
     }
 
     /// Returns the student's ID and, if known, name, for messages to instructors.
@@ -289,7 +312,7 @@ pub(super) fn update(
             submission: id.clone().or_else(|| previous?.submission.clone()),
             earlier: match (previous, &id) {
                 (Some(previous), Some(now)) => {
-                    earlier_submissions(store, previous, now, parts, matches)?
+                    earlier_submissions(store, previous, &person, now, parts, matches)?
                 }
                 (Some(previous), None) => previous.earlier.clone(),
                 _ => BTreeMap::new(),
@@ -299,6 +322,7 @@ pub(super) fn update(
             timing,
             flags,
             own_late_days: person.late_days,
+            standing: person.standing.clone(),
         };
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
         for part in parts {
@@ -330,6 +354,7 @@ pub(super) fn update(
 fn earlier_submissions(
     store: &Store,
     previous: &Member,
+    person: &Person,
     current_id: &str,
     parts: &[String],
     matches: &MatchedClass,
@@ -342,8 +367,10 @@ fn earlier_submissions(
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
             let is_counted = previous.submission_for(&part) == Some(id);
             // If the submission now belongs to another student, it was matched to this student by
-            // mistake. It is kept only if there is no other result.
-            let is_mismatch = belongs_to_other && graded_parts.contains_key(&part);
+            // mistake, unless teams change between labs. It is kept only if there is no other result.
+            let is_mismatch = belongs_to_other
+                && person.standing.teams.is_empty()
+                && graded_parts.contains_key(&part);
             if is_counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());
             }

@@ -5,7 +5,7 @@
 
 use super::cells::{clean, parse_days};
 use super::late::add_days;
-use super::{Person, Rubric};
+use super::{Person, Rubric, standing};
 use crate::dates::{self, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
@@ -57,6 +57,7 @@ struct Column {
 
 /// The columns about deadlines.
 pub(super) struct DeadlineColumns {
+    titles: StringRecord,
     columns: Vec<Column>,
     zone: TimeZone,
     order: Option<dates::Order>,
@@ -66,7 +67,9 @@ pub(super) struct DeadlineColumns {
 }
 
 /// The beginnings of words that show that a column concerns deadlines.
-const KEYWORD_PREFIXES: [&str; 12] = [
+const KEYWORD_PREFIXES: [&str; 14] = [
+    "bonus",
+    "until",
     "exten",
     "extra",
     "deadline",
@@ -87,15 +90,18 @@ const VOCABULARY: [(&str, &[&str]); 8] = [
         &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"],
     ),
     ("extra", &["extra", "additional", "bonus"]),
-    ("date", &["deadline", "due", "until", "date", "frist"]),
+    ("deadline", &["deadline", "due", "frist"]),
     ("day", &["days", "day", "tage"]),
     ("hour", &["hours", "hour", "hrs", "stunden"]),
     ("late", &["late", "grace"]),
-    ("budget", &["budget", "slip", "free", "allowed", "allowance", "total"]),
+    ("budget", &["budget", "slip", "free", "allowed", "allowance"]),
     (
         "",
         &[
             "individual",
+            "until",
+            "total",
+            "date",
             "personal",
             "granted",
             "number",
@@ -144,34 +150,34 @@ fn words(text: &str) -> Option<Vec<&'static str>> {
 /// Returns the lab that a title names, and what the column holds.
 fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     const MAX_TITLE_BYTES: usize = 80;
-    let (scope, texts) =
-        split_scope(&Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?);
+    let key = Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?;
+    let (scope, texts) = split_scope(&key);
     let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?.concat();
     let has_kind = |kind| kinds.contains(&kind);
-    let is_budget = scope.is_empty()
-        && has_kind("day")
-        && (has_kind("budget") || (has_kind("late") && has_budget));
+    // `days late` and `lab2 late days` may just as well say how late a student was.
+    let is_late_days = scope.is_empty() && kinds.windows(2).any(|pair| pair == ["late", "day"]);
+    let is_budget =
+        scope.is_empty() && has_kind("day") && (has_kind("budget") || (is_late_days && has_budget));
+    let is_more = has_kind("extension") || has_kind("extra");
+    // Without a unit or the word `extension`, `extra` may be extra credit, and `date` anything.
+    let is_date = has_kind("deadline")
+        || (has_kind("extension") && ["date", "until"].iter().any(|word| key.contains(word)));
     let meaning = match () {
         () if scope == "lab" => return None,
         () if is_budget && !has_kind("extension") && has_kind("extra") => Meaning::ExtraBudget,
         () if is_budget && !has_kind("extension") => Meaning::Budget,
-        () if has_kind("hour") && (has_kind("extension") || has_kind("extra")) => Meaning::Hours,
-        () if has_kind("extension") && has_kind("day") => Meaning::Days,
-        () if has_kind("date") && !has_kind("late") => Meaning::Date,
+        () if is_more && has_kind("hour") => Meaning::Hours,
+        () if is_more && has_kind("day") => Meaning::Days,
+        () if is_date && !has_kind("late") => Meaning::Date,
         // Without a budget in the rubric, `late days` are days that are not late.
-        () if has_kind("extension")
-            || has_kind("extra")
-            || (has_kind("late") && has_kind("day")) =>
-        {
-            Meaning::Days
-        }
+        () if has_kind("extension") || is_late_days => Meaning::Days,
         () => return None,
     };
     Some((scope, meaning))
 }
 
 pub(super) fn is_about_deadlines(title: &str) -> bool {
-    interpret(title, false).is_some()
+    interpret(title, false).is_some() || standing::is_read(title)
 }
 
 fn looks_relevant(title: &str) -> bool {
@@ -193,12 +199,14 @@ impl DeadlineColumns {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
         let mut columns = DeadlineColumns {
+            titles: titles.clone(),
             columns: Vec::new(),
             zone,
             order: None,
             course_budget,
             notes: Vec::new(),
         };
+
         for (index, title) in titles.iter().map(clean).enumerate() {
             let column = interpret(&title, rubric.late_days.is_some())
                 .map(|(scope, meaning)| Column { index, title: title.clone(), scope, meaning });
@@ -217,13 +225,14 @@ impl DeadlineColumns {
                     columns.notes.push(column.describe(rubric));
                     columns.columns.push(column);
                 }
-                None if looks_relevant(&title) => columns.notes.push(format!(
+                None if looks_relevant(&title) && !standing::is_read(&title) => columns.notes.push(format!(
                     "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 \
                      extension (hours)` or `lab2 deadline`, and enter numbers or dates"
                 )),
                 None => {}
             }
         }
+
         let cells = rows
             .iter()
             .flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));
@@ -231,7 +240,7 @@ impl DeadlineColumns {
         Ok(columns)
     }
 
-    /// Gives a person the extensions and the budget in their row.
+    /// Gives a person the extensions, the budget, the excuses and the teams in their row.
     pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
         for column in &self.columns {
             if let Err(error) = self.read(column, row, person) {
@@ -241,7 +250,7 @@ impl DeadlineColumns {
                 );
             }
         }
-        Ok(())
+        person.standing.read(&self.titles, row)
     }
 
     fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
@@ -299,7 +308,7 @@ impl DeadlineColumns {
     }
 }
 
-fn is_empty(cell: &str) -> bool {
+pub(super) fn is_empty(cell: &str) -> bool {
     ["", "-", "--", "n/a", "na", "nan", "none"]
         .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
 }
@@ -323,7 +332,7 @@ impl Column {
     }
 }
 
-fn covers(scope: &str, part: &str) -> bool {
+pub(super) fn covers(scope: &str, part: &str) -> bool {
     scope.is_empty() || scope == part || scope == lab(part)
 }
 

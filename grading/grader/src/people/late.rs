@@ -1,13 +1,11 @@
-//! Deadlines, extra days, and the penalty for late submissions.
+//! Deadlines, extra days, and how late a submission is.
 //!
 //! Days are calendar days in the course's time zone.
 
-use anyhow::Context;
+use super::{LastDay, Rubric};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
-use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::str::FromStr;
 
 /// How late a submission is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +33,28 @@ pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -
     days.unwrap_or(MAX_DAYS) as u64
 }
 
+/// Returns whether work from this time is accepted. `course_due` and `own_due` are the course's and
+/// the student's deadline, both with the grace period.
+pub(crate) fn is_before_last_day(
+    rubric: &Rubric,
+    course_due: Timestamp,
+    own_due: Timestamp,
+    time: Timestamp,
+) -> bool {
+    let zone = rubric.time_zone();
+    let own_days = days_late(&zone, own_due, time);
+    match rubric.last_day {
+        Some(LastDay::After(days)) => own_days <= days,
+        Some(LastDay::On(date)) => {
+            // The grace period may reach into the next day.
+            let deadline = course_due.checked_sub(rubric.grace).unwrap_or(course_due);
+            let days = (date - zone.to_datetime(deadline).date()).get_days();
+            own_days == 0 || days_late(&zone, course_due, time) <= u64::try_from(days).unwrap_or(0)
+        }
+        _ => true,
+    }
+}
+
 /// Formats a time in the course's zone. Seconds are shown if there are any.
 pub(crate) fn format_time(zone: &TimeZone, time: Timestamp) -> String {
     let local = time.to_zoned_datetime(zone.clone());
@@ -60,71 +80,6 @@ impl fmt::Display for Lateness {
             (days, hours, _) => {
                 write!(f, "{} and {} late", pluralize(days, "day"), pluralize(hours, "hour"))
             }
-        }
-    }
-}
-
-/// The penalty for each day or partial day after the deadline: `10% a day` or
-/// `10% a day, at least 50%`.
-///
-/// This is Canvas's late policy: the percentage refers to the possible points, and the penalty
-/// never reduces a grade below the minimum percentage.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct LateRule {
-    /// The penalty for each day or partial day, as a percentage of the possible points.
-    pub percent_per_day: f64,
-    /// The minimum grade after the penalty, as a percentage of the possible points.
-    pub min_percent: f64,
-}
-
-impl LateRule {
-    /// Returns the points after the penalty for this many days.
-    pub fn apply_days(&self, points: f64, max_points: f64, days: u64) -> f64 {
-        let min_points = points.min(max_points * self.min_percent / 100.0);
-        (points - max_points * days as f64 * self.percent_per_day / 100.0).max(min_points)
-    }
-}
-
-impl FromStr for LateRule {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<LateRule> {
-        let parse_percent = |text: &str| {
-            let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
-            (0.0..=100.0).contains(&number).then_some(number)
-        };
-        let parse = || {
-            let lower = text.to_lowercase();
-            let (percent_per_day, min_percent) =
-                lower.split_once(',').unwrap_or((&lower, "at least 0%"));
-            let percent_per_day = ["a day", "per day", "/day", "/ day"]
-                .iter()
-                .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;
-            Some(LateRule {
-                percent_per_day: parse_percent(percent_per_day)?,
-                min_percent: parse_percent(min_percent.trim().strip_prefix("at least")?)?,
-            })
-        };
-        parse().with_context(|| {
-            format!("invalid late rule `{text}`; expected `10% a day` or `10% a day, at least 50%`")
-        })
-    }
-}
-
-impl TryFrom<String> for LateRule {
-    type Error = anyhow::Error;
-
-    fn try_from(text: String) -> anyhow::Result<LateRule> {
-        text.parse()
-    }
-}
-
-impl From<LateRule> for String {
-    fn from(rule: LateRule) -> String {
-        match rule.min_percent {
-            0.0 => format!("{}% a day", rule.percent_per_day),
-            min_percent => format!("{}% a day, at least {min_percent}%", rule.percent_per_day),
         }
     }
 }

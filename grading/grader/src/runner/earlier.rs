@@ -7,7 +7,7 @@ use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Points, Status, Student};
 use crate::intake::{SubmissionTime, TimeSource};
-use crate::people::{Rubric, add_days, days_late};
+use crate::people::{Rubric, add_days, days_late, is_before_last_day};
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,8 +45,8 @@ impl<'a> Deadlines<'a> {
     /// submission was handed in.
     fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
         let zone = self.rubric.time_zone();
-        let last_day =
-            if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
+        let has_penalty = self.rubric.late.is_some() || self.rubric.last_day.is_some();
+        let last_day = if has_penalty { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
 
         let mut candidates = Vec::new();
         for due in &self.due {
@@ -93,18 +93,30 @@ impl<'a> Deadlines<'a> {
             && self.due.first().is_some_and(|due| earlier_time <= *due)
             && statuses_of(earlier) == statuses_of(newest)
             && !statuses_of(earlier).contains(&Status::NotGraded);
-        let penalized_points = |points, due: Option<&Timestamp>, time, free_days| {
-            let days = due
-                .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
-                .saturating_sub(free_days);
-            self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
-        };
         // Compare this version under the most lenient terms with the earlier one under the
         // strictest, so that no version that could count is skipped.
-        let best_case = penalized_points(max, self.due.last(), time, self.budget);
+        let best_case = self.after_penalty(max, max, self.due.last(), time, self.budget);
         !is_unchanged
             && points < max
-            && best_case > penalized_points(points, self.due.first(), earlier_time, 0)
+            && best_case > self.after_penalty(points, max, self.due.first(), earlier_time, 0)
+    }
+
+    /// Returns what remains of the points of work from this time.
+    fn after_penalty(
+        &self,
+        points: f64,
+        max: f64,
+        due: Option<&Timestamp>,
+        time: Timestamp,
+        free_days: u64,
+    ) -> f64 {
+        let (Some(course_due), Some(due)) = (self.due.first(), due) else { return points };
+        let days = days_late(&self.rubric.time_zone(), *due, time);
+        if !is_before_last_day(self.rubric, *course_due, *due, time) {
+            return 0.0;
+        }
+        let days = days.saturating_sub(free_days);
+        self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
     }
 }
 
@@ -147,6 +159,50 @@ pub fn grade_versions<E>(
         {
             attempts.push(Attempt { submitted: version, results });
         }
+    }
+    Ok(attempts)
+}
+
+/// Like [`grade_versions`]. If one of those versions `is_copy` of a part's released solution, this
+/// also grades the versions that would count without any copies.
+///
+/// # Errors
+/// Returns the first error of `grade`.
+pub fn grade_versions_and_own_work<E>(
+    rubric: &Rubric,
+    members: &[Member],
+    newest: &Attempt,
+    lines: &[Vec<SubmissionTime>],
+    is_copy: impl Fn(&str, &SubmissionTime) -> bool,
+    mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
+) -> Result<Vec<Attempt>, E> {
+    let mut attempts = grade_versions(rubric, members, newest, lines, &mut grade)?;
+    for part in newest.results.parts.keys() {
+        let graded =
+            attempts.iter().chain([newest]).filter(|old| old.results.parts.contains_key(part));
+        let times: Vec<&SubmissionTime> = graded.map(|old| &old.submitted).collect();
+        if !times.iter().any(|version| is_copy(part, version)) {
+            continue;
+        }
+
+        let mut own_lines = lines.to_vec();
+        for line in &mut own_lines {
+            line.retain(|version| !is_copy(part, version));
+        }
+        let last = own_lines.iter().flatten().rev().max_by_key(|version| version.time);
+        let last = if is_copy(part, &newest.submitted) { last } else { Some(&newest.submitted) };
+        let Some(submitted) = last.cloned() else { continue };
+
+        let mut own = Attempt { submitted, results: newest.results.clone() };
+        own.results.parts.retain(|name, _| name == part);
+        if own.submitted != newest.submitted {
+            let Some(results) = grade(&own.submitted, std::slice::from_ref(part))? else {
+                continue;
+            };
+            own.results = results;
+            attempts.push(own.clone());
+        }
+        attempts.extend(grade_versions(rubric, members, &own, &own_lines, &mut grade)?);
     }
     Ok(attempts)
 }

@@ -2,6 +2,7 @@
 //! first graded. A newer kit may test more than the students' starter promised.
 
 use crate::grades::record::{Scoring, Student};
+use labs::syllabus::is_secret;
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 
@@ -31,6 +32,10 @@ impl<'a> OriginalTests<'a> {
     pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {
+            // Unlike the tests of a newer kit, these are the instructor's own decision.
+            if is_secret(test) {
+                return true;
+            }
             let Some(original) = self.0.get(test.part.as_str()) else { return true };
             match original.get(test.name.as_str()) {
                 // The course's default point values are whole numbers.

@@ -4,6 +4,7 @@ use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::ledger::Ledger;
 use crate::grades::record::{
     GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
 };
@@ -23,6 +24,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;
 use labs::upgrade::kit_record;
+use starter::course::secret;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -47,7 +49,7 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let parts = kit.student_files.select_parts(&self.parts)?;
+        let parts = kit.select_parts(&self.parts)?;
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
@@ -69,6 +71,8 @@ pub enum Work {
     Stored(SubmittedFiles, Vec<String>),
     /// The same for an earlier attempt.
     Earlier(SubmittedFiles, Vec<String>),
+    /// A version in the ledger, its parts, and results that may still hold for it.
+    Kept(SubmittedFiles, Vec<String>, Vec<Student>),
 }
 
 /// A kit that is ready for grading.
@@ -121,9 +125,10 @@ impl PreparedKit {
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
+        crate::say::log_progress(&bar);
 
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
-        let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+        let artifacts = KitArtifacts::for_parts(&kit, &workshop, &parts)?;
         Ok(PreparedKit {
             kit,
             artifacts,
@@ -186,6 +191,7 @@ impl PreparedKit {
             self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
         let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar, .. } = self;
         workshop.limits = limits;
+        hide_new_secret_tests(store, &kit)?;
 
         let mut tests = artifacts.tests();
         tests.retain(|test| parts.contains(&test.part));
@@ -262,9 +268,16 @@ impl Session<'_> {
             return Ok(times);
         };
 
+        let mut secret_tests = self.grader.kit.secret_tests.iter();
+        let advice = match secret_tests.find(|test| test.listed.name == failure.test) {
+            Some(test) => {
+                format!("Correct code must pass it, so check {}/{}", secret::DIR, test.file)
+            }
+            None => "The kit or the machine is at fault, not the students".to_owned(),
+        };
         Err(CliError::failed(format!(
             "no submission was graded, because the reference solution fails {} on this machine: \
-             {}. The kit or the machine is at fault, not the students",
+             {}. {advice}",
             failure.test,
             failure.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
         )))
@@ -336,6 +349,11 @@ impl Session<'_> {
             Work::Stored(submission, parts) | Work::Earlier(submission, parts) => {
                 let results = self.grade_parts(workshop, submission.clone(), parts, &[])?;
                 self.save(&results, matches!(work, Work::Stored(..)))
+            }
+            Work::Kept(submission, parts, cached) => {
+                let results = self.grade_parts(workshop, submission.clone(), parts, cached)?;
+                let _save_guard = self.save_lock.lock();
+                Ledger::replace_results(self.store, &results)
             }
         }
     }
@@ -432,6 +450,29 @@ impl Session<'_> {
         self.store.save(&student)
     }
 
+    /// Returns whether a version matches a part's released solution. `graded` is the version, if
+    /// its files are stored.
+    fn is_copy(
+        &self,
+        part: &str,
+        version: &SubmissionTime,
+        graded: Option<&Attempt>,
+        history: Option<&History>,
+    ) -> bool {
+        let kit = &self.grader.kit;
+        if !kit.is_released(part, self.grader.solved.as_deref()) {
+            return false;
+        }
+
+        let result = graded.and_then(|attempt| attempt.results.parts.values().next());
+        let files = match (result, history, &version.commit) {
+            (Some(result), ..) => self.store.load_files(&result.files).ok(),
+            (_, Some(history), Some(commit)) => history.lab_files(commit, &kit.student_files).ok(),
+            _ => None,
+        };
+        files.is_some_and(|files| kit.is_solution(part, &files))
+    }
+
     /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at
     /// the parts of this run.
     fn grade_attempts(
@@ -503,11 +544,16 @@ impl Session<'_> {
                 Ok::<_, CliError>(Some(results))
             };
 
-            attempts.extend(earlier::grade_versions(
+            let is_copy = |part: &str, version: &SubmissionTime| {
+                let old = stored.iter().chain([&newest]).find(|old| old.submitted == *version);
+                self.is_copy(part, version, old, history.as_ref())
+            };
+            attempts.extend(earlier::grade_versions_and_own_work(
                 &self.rubric,
                 &self.members,
                 &newest,
                 &lines,
+                is_copy,
                 grade,
             )?);
 
@@ -519,4 +565,19 @@ impl Session<'_> {
         attempts.sort_by_key(|attempt| attempt.submitted.time);
         self.store.save_attempts(id, &attempts)
     }
+}
+
+/// Hides the secret tests that were added after the last run. A regrade runs them under that run's
+/// rules, which would show them.
+///
+/// # Errors
+/// Returns an error if the grades folder cannot be read or written.
+pub fn hide_new_secret_tests(store: &Store, kit: &Kit) -> Result<(), CliError> {
+    let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
+    let old_count = rubric.hidden.len();
+    rubric.hidden.extend(kit.secret_tests.iter().map(|test| test.listed.name.clone()));
+    if rubric.hidden.len() == old_count {
+        return Ok(());
+    }
+    store.write_json(&store.path.join(RUBRIC_FILE), &rubric)
 }

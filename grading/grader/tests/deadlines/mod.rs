@@ -1,7 +1,9 @@
 //! Tests of the late policy: when work was due, when it was handed in, and which version counts.
 
 mod due;
+mod policies;
 mod properties;
+mod settled;
 mod times;
 mod versions;
 
