@@ -99,29 +99,41 @@ fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
 const INTRODUCTION: &str = "\
 # What the graded tests catch
 
-A bug counts as caught if it costs points. Bugs are planted one at a time, nearly all in the reference solution.
+A bug counts as caught if it costs points in its own part: the one whose function it changes, or else the first in which it does harm. Bugs
+are planted one at a time, nearly all in the reference solution.
 
 ## Bugs that the tests had not seen
 
-A model that had not read the tests took 20 bugs from the fix commits of other implementations, and planted them (`grading/mutants`, 1201
-to 1220). **All 20 cost points before any test was changed**, 19 of them in their own lab. Earlier versions of the tests missed 2 of 20 and
-5 of 16 such bugs, so expect some misses.
+A model that had not read the tests took 15 bugs from other implementations' public reports, and planted them (`grading/mutants`, 1401 to
+1415). **Before any test was changed, 13 cost points in their own part**, one only in later parts, and one nowhere (with three seeds).
+
+| kind | bytes | large numbers | cluster size | leak | content of a reply | interruption |
+|---|---:|---:|---:|---:|---:|---:|
+| caught | 3 of 3 | 2 of 2 | 1 of 3 | 3 of 3 | 2 of 2 | 2 of 2 |
+
+The samples are small, and the model was asked for the kinds that the tests were written for, so expect more misses among other kinds.
+**Older** tests caught 8 of 17 bugs of these kinds in their own lab, and 19 of 20 bugs of any kind. Known gaps: thresholds above 1 MiB, leaks
+of less than a byte per request, growth in a controller, and counters that a core starts at 0 and that overflow after thousands of steps.
+
+`cargo kit generated --own-part` tries small mutations, such as a different comparison or a removed statement, against only their own part's
+tests without seeds. Of the 1,510 in labs 2 and 5, those catch 1,162, and `grading/harmless.toml` explains 266. Another 46 change no trace
+of their part, mostly because only later parts reach that code. The last 36 waste time, messages or disk space (model-labelled). Labs 1,
+3, 4 and 6 have not been measured in this way.
 
 ## Known bugs and correct code
 
-The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. Generated bugs are
-small mutations, such as a different comparison or a removed statement; `grading/harmless.toml` lists harmless ones and known misses.
+The planted bugs and the correct alternatives (`grading/variants`) are model-written, and the tests were tuned on them. The counts leave out
+mutations that are listed as harmless or equivalent. A figure is *older* if tests have been added since.
 
-| check | result | command |
-|---|---:|---|
+| check | result | command | tests |
+|---|---:|---|---|
 ";
 
 const CONCLUSION: &str = "
 ## Do the reports name the cause?
 
-Language models that knew Raft but had not seen the code read the first report of each of 270 planted bugs, and named the cause. Another
-model compared their answers with the bugs (model-labelled). Depending on the readers, 89 % to 91 % were right. Most wrong answers name
-another bug with the same symptom.
+With **older** tests, language models that had not seen the code read the first report of each of 270 known bugs, and named the cause.
+Another model found 89 % to 91 % of the answers right (model-labelled). For unseen bugs, the first report named the cause for 18 of 28.
 
 ## Repeat a measurement
 
@@ -249,7 +261,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
             check: "Correct alternatives accepted",
             count: accepted,
             total: variants.len(),
-            command: "cargo kit variants --seeds 10",
+            command: "cargo kit variants",
             source: Source::Variants,
         },
         Figure {

@@ -11,6 +11,7 @@ use scenario::program::Program;
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
+use std::time::Duration;
 
 const SOURCE: &str = "Lab 5";
 
@@ -44,6 +45,8 @@ impl Disk {
 
     /// Starts the student's code. Like a restarted server, it remembers no earlier recovery.
     pub(super) fn boot(&self) -> Program<()> {
+        // Each recovery is a turn of its own, or many of them would look like an endless loop.
+        self.sim.advance(Duration::ZERO);
         crate::programs::start(&self.sim, self.host.clone(), &START, ())
     }
 

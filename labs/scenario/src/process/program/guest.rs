@@ -88,11 +88,11 @@ fn start(setup: Setup) -> RequestHandler {
                     tasks.run(task);
                 }
                 Command::Handle { task, service, request } => {
-                    let response = handlers.borrow()[&*service].handle(request);
+                    let response = handlers.borrow()[&*service].handle(message::unpack(request));
                     tasks.add_task(
                         task,
                         Kind::Handler,
-                        Box::pin(async { encode(&response.await) }),
+                        Box::pin(async { encode(&response.await.map(message::pack)) }),
                     );
                     tasks.run(task);
                 }

@@ -3,7 +3,7 @@
 //! The host never waits for the proxy. It therefore draws from its own copy of the node's random
 //! streams, and reads its own copy of the disk.
 
-use super::message::{Action, CompactEvent, Setup};
+use super::message::{Action, CompactEvent, Setup, unpack};
 use super::tasks::{self, Wait, act};
 use labrpc::{Disk, Host, LocalBoxFuture, Packet, Recorder, Sink, Wire};
 use labrpc_sim::{Refused, Stream};
@@ -25,6 +25,7 @@ pub(super) fn start(setup: Setup) -> Rc<dyn Host> {
     let Setup { position, is_recorded, stream_keys, records, last_written } = setup;
     let [draws, choices] = stream_keys.map(|key| RefCell::new(Stream::from_key(key)));
     let recorder = Recorder::new(Rc::new(GuestSink { is_recorded }), position.node, position.inc);
+    let records = records.into_iter().map(|(number, record)| (number, record.into_vec())).collect();
     let disk = DiskCopy { records, last_written, pending_truncation: (0, 0) };
     let disk = Rc::new(GuestDisk(Rc::new(RefCell::new(disk))));
     let host = Rc::new(GuestHost { recorder, disk, draws });
@@ -138,7 +139,9 @@ impl Wire for GuestWire {
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
         let (to, service) = (self.to, self.service.to_owned());
         let wait = Wait::start(|id| Action::Call { id, to, service, stamp, body });
-        Box::pin(async { wait.await.expect("a call has a result").map_err(RpcError::Server) })
+        Box::pin(async {
+            wait.await.expect("a call has a result").map(unpack).map_err(RpcError::Server)
+        })
     }
 }
 

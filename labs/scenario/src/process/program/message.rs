@@ -4,6 +4,7 @@
 use labrpc::Packet;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_bytes::ByteBuf;
 use std::fmt;
 use std::time::Duration;
 use tarpc::ServerError;
@@ -16,7 +17,19 @@ pub(super) const SETUP_PREFIX: &[u8] = b"program ";
 pub(super) type TaskId = u64;
 /// Identifies something that the guest waits for: a sleep, a sync or a call.
 pub(super) type WaitId = u64;
-pub(super) type CallResult = Result<Packet<Vec<u8>>, ServerError>;
+pub(super) type CallResult = Result<BytePacket, ServerError>;
+
+/// A packet whose body is copied as a whole. A plain `Vec<u8>` is serialized byte by byte, which
+/// takes seconds for a few megabytes.
+pub(super) type BytePacket = Packet<ByteBuf>;
+
+pub(super) fn pack(Packet { from, stamp, body }: Packet<Vec<u8>>) -> BytePacket {
+    Packet { from, stamp, body: ByteBuf::from(body) }
+}
+
+pub(super) fn unpack(Packet { from, stamp, body }: BytePacket) -> Packet<Vec<u8>> {
+    Packet { from, stamp, body: body.into_vec() }
+}
 
 /// Like [`labrpc::encode`], but faster for many small fields.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
@@ -32,7 +45,7 @@ pub(super) struct Setup {
     /// The keys of the random streams for `Host::draw` and for `select!`. They do not reveal the
     /// seed, and with it the faults.
     pub(super) stream_keys: [u64; 2],
-    pub(super) records: Vec<(u64, Vec<u8>)>,
+    pub(super) records: Vec<(u64, ByteBuf)>,
     pub(super) last_written: u64,
 }
 
@@ -55,13 +68,14 @@ pub(super) enum Command {
     Call {
         task: TaskId,
         function: String,
+        #[serde(with = "serde_bytes")]
         argument: Vec<u8>,
     },
     /// Handles a request in a new task.
     Handle {
         task: TaskId,
         service: String,
-        request: Packet<Vec<u8>>,
+        request: BytePacket,
     },
     Poll(TaskId),
     Cancel(TaskId),
@@ -80,7 +94,7 @@ pub(super) enum Action {
     Spawn(TaskId),
     Wake(TaskId),
     /// A task has ended with this encoded result.
-    Finish(TaskId, Vec<u8>),
+    Finish(TaskId, #[serde(with = "serde_bytes")] Vec<u8>),
     Sleep {
         id: WaitId,
         until: Duration,
@@ -90,6 +104,7 @@ pub(super) enum Action {
         to: Server,
         service: String,
         stamp: Option<Stamp>,
+        #[serde(with = "serde_bytes")]
         body: Vec<u8>,
     },
     Sync(WaitId),
@@ -98,7 +113,7 @@ pub(super) enum Action {
     /// This task must run when the wait is over.
     Await(WaitId, TaskId),
     Abandon(WaitId),
-    Write(Vec<u8>),
+    Write(#[serde(with = "serde_bytes")] Vec<u8>),
     ForgetBefore(u64),
     /// The code has ended its process. The next frame has the reason.
     Interrupted,

@@ -81,9 +81,10 @@ impl Wait {
         match &mut self.future {
             WaitFuture::Sleep(sleep) => sleep.as_mut().poll(cx).map(|()| None),
             WaitFuture::Sync(sync) => sync.as_mut().poll(cx).map(|_| None),
-            WaitFuture::Call(call) => {
-                call.as_mut().poll(cx).map(|result| Some(result.map_err(to_server_error)))
-            }
+            WaitFuture::Call(call) => call
+                .as_mut()
+                .poll(cx)
+                .map(|result| Some(result.map(message::pack).map_err(to_server_error))),
         }
     }
 }
@@ -114,11 +115,12 @@ impl Remote {
         mut transport: RequestHandler,
     ) -> Remote {
         let host = &environment.host;
+        let records = host.disk().read().expect("a simulated disk can be read");
         let setup = Setup {
             position: host.recorder().position(),
             is_recorded: host.recorder().is_enabled(),
             stream_keys: node.stream_keys(),
-            records: host.disk().read().expect("a simulated disk can be read"),
+            records: records.into_iter().map(|(number, record)| (number, record.into())).collect(),
             last_written: node.last_written(),
         };
         transport(&[SETUP_PREFIX, &encode(&setup)].concat());
@@ -227,13 +229,17 @@ struct RemoteHandler {
 }
 
 impl Handler for RemoteHandler {
-    fn handle(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, CallResult> {
-        let service = self.service.to_owned();
+    fn handle(
+        &self,
+        request: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
+        let (service, request) = (self.service.to_owned(), message::pack(request));
         let task =
             RemoteTask::new(&self.proxy, true, |task| Command::Handle { task, service, request });
         let from = self.proxy.id();
         Box::pin(async move {
-            decode_result::<CallResult>(&task.await).map(|response| Packet { from, ..response })
+            let response = decode_result::<CallResult>(&task.await)?;
+            Ok(Packet { from, ..message::unpack(response) })
         })
     }
 }
