@@ -6,7 +6,7 @@
 use crate::cluster::{Cluster, Packet, Past};
 use crate::service::{Service, command};
 use crate::set::{S1, S2, S3, Set};
-use crate::{Part, Row};
+use crate::{Part, Row, slowness};
 use raft::core::{Config, Entry, Hard, Index, Log, Rep, Role, Saved, Snap, Term, Timer};
 use scenario::{Expectation, ScenarioResult};
 
@@ -66,6 +66,9 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
         for &(leader, follower) in logs {
             rows.push(Case { leader, follower, snapshot, faults }.to_row(part));
         }
+    }
+    if part == Part::Replication {
+        rows.push(slowness::overtaken_entries());
     }
     rows
 }

@@ -6,7 +6,7 @@
 use crate::actions::Reached;
 use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, S4, Set};
-use crate::{Part, Row};
+use crate::{Part, Row, slowness};
 use raft::core::{ChangeError, Role, Server, Timer};
 use scenario::{ScenarioResult, unmet};
 
@@ -74,6 +74,9 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
                 rows.push(Case { part, operation, messages, interruption }.to_row());
             }
         }
+    }
+    if part == Part::Reads {
+        rows.push(slowness::stream_of_reads());
     }
     rows
 }

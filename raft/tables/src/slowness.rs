@@ -1,13 +1,15 @@
-//! Servers that are slow, but not down.
+//! Servers and messages that are slow, but not lost.
 
 use crate::cluster::{Cluster, Packet, Past};
-use crate::set::{Members, S1, S2, Set};
+use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row};
 use raft::core::{Config, Ms, Req, Role, Timer};
 use scenario::{ScenarioResult, unmet};
 
 /// Less than the shortest election timeout, and so also less than `quorum_check`.
 const SILENCE_MS: Ms = 250;
+/// The time within which a command or a read completes if no message is lost.
+const MAX_LATENCY_MS: Ms = 500;
 /// The time within which a leader must add a new server, or give up on it.
 const MAX_CATCH_UP_MS: Ms = 60_000;
 /// The new server receives one entry in this time, and stays this many entries behind.
@@ -55,6 +57,86 @@ fn delay_replies(cluster: &mut Cluster, has_checked: bool) -> ScenarioResult {
             return cluster.settle();
         }
     }
+}
+
+/// Returns a row in which a follower gets the last messages in reverse order.
+pub(crate) fn overtaken_entries() -> Row {
+    Row {
+        description:
+            "s3 accepts a command. Meanwhile, the messages to s2 overtake each other, and \
+                      so do their replies."
+                .to_owned(),
+        servers: Set::first(3),
+        config: Part::Replication.config(Set::first(3)),
+        past: Past::default(),
+        play: Box::new(reverse_messages),
+    }
+}
+
+fn reverse_messages(cluster: &mut Cluster) -> ScenarioResult {
+    let servers = cluster.world.servers;
+    cluster.promote(S1, servers, Role::Leader)?;
+    cluster.commit(S1, servers, 1)?;
+    cluster.settle()?;
+
+    let last = cluster.propose(S1)?;
+    cluster.exchange(Set::of([S1, S3]))?;
+    for receiver in [S2, S1] {
+        for packet in cluster.take(&|packet| packet.to == receiver).into_iter().rev() {
+            cluster.deliver(packet)?;
+        }
+    }
+    if cluster.run_until(MAX_LATENCY_MS, &|cluster| cluster.lacking(servers, last).is_empty())? {
+        return Ok(());
+    }
+    let lacking = cluster.lacking(servers, last);
+    Err(unmet(
+        "§5.3",
+        format!("{lacking} had not delivered the command after {MAX_LATENCY_MS} ms."),
+        "The leader should send again what a rejected message carried, including the commit \
+         index, even if an earlier message has been accepted since.",
+        cluster.witnesses(lacking | Set::of([S1])),
+    ))
+}
+
+/// Returns a row in which reads arrive faster than replies.
+pub(crate) fn stream_of_reads() -> Row {
+    Row {
+        description: "s1 gets a read every 10 ms, and each reply just after the next read."
+            .to_owned(),
+        servers: Set::first(3),
+        config: Part::Reads.config(Set::first(3)),
+        past: Past::default(),
+        play: Box::new(read_continuously),
+    }
+}
+
+fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
+    cluster.promote(S1, cluster.world.servers, Role::Leader)?;
+    cluster.commit(S1, cluster.world.servers, 1)?;
+    cluster.settle()?;
+
+    let first = (S1, cluster.world.last_id + 1);
+    for _ in 0..MAX_LATENCY_MS / 10 {
+        cluster.read(S1)?;
+        for reply in cluster.take(&|packet| packet.rep.is_some()) {
+            cluster.deliver(reply)?;
+        }
+        if !cluster.world.unanswered.contains(&first) {
+            return cluster.await_answers();
+        }
+
+        let deadline = cluster.world.now + 10;
+        while cluster.tick(deadline)? {}
+        cluster.deliver_until(&|packet| packet.rep.is_none(), &|_| false)?;
+    }
+    Err(unmet(
+        "thesis §6.4",
+        format!("s1 had not answered the first read after {MAX_LATENCY_MS} ms."),
+        "A new read should wait for the next round, and not discard the replies that the earlier \
+         reads are waiting for.",
+        cluster.witnesses(Set::of([S1])),
+    ))
 }
 
 /// Returns a row in which the new server receives entries only as fast as they are proposed.

@@ -77,9 +77,9 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
         course.map_or("Grades for staff".to_owned(), |name| format!("{name}: grades for staff"));
     let body = html!(
         "<h1>{}</h1>\n{}<p>Decisions needed: {} of {} students.</p>\n<p class=\"soft\">Do not \
-         share this page. Points include hidden tests, late penalties and adjustments; ? marks \
-         ungraded tests. Click a title to sort.</p>\n<table class=\"staff\">\n<thead><tr><th>\
-         <button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
+         share this page. Points include hidden and secret tests, late penalties and adjustments; \
+         ? marks ungraded tests. Click a title to sort.</p>\n<table class=\"staff\">\n<thead><tr>\
+         <th><button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
          </thead>\n<tbody>\n{}</tbody>\n</table>\n{}",
         &title,
         caveats(&gradebook.caveats),
