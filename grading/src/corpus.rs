@@ -118,6 +118,7 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     });
     let scenarios: Scenarios = scenarios.collect();
     let parts = parts_of_functions(files, &student_files);
+
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
     for (id, mutant) in read::<Mutant>(files, MUTANTS_DIR)? {
         let file_error = |error| invalid_file_error(MUTANTS_DIR, &id, error);
@@ -128,12 +129,14 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
             )
             .map_err(file_error)?;
         check(&mutant, &scenarios).map_err(file_error)?;
+
         let edited = edited_files(&mutant.edits, &sources).map_err(file_error)?;
         let kit = edited.iter().any(|file| !student_paths.contains(&file.as_str()));
         let part = own_part(&mutant, &edited, &parts);
         if let Some(part) = &part {
             check_part(part, &mutant.package, &scenarios).map_err(file_error)?;
         }
+
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, part, ..mutant })
         {
             return Err(file_error(anyhow!(

@@ -92,6 +92,8 @@ impl<'a> Runner<'a> {
                 )));
             }
         }
+
+        // A scenario that never enters a block cannot catch a change to it.
         let scenarios: Vec<(&Suite, &Listed)> = suites
             .iter()
             .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario)))
