@@ -331,6 +331,13 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// Returns how many graded scenarios a package has. Their names have a number after the part.
+pub fn test_count(files: &Files, package: &str) -> usize {
+    let names = scenarios(files, package);
+    let numbers = names.iter().filter_map(|name| name.split('_').nth(1));
+    numbers.filter(|number| number.parse::<u32>().is_ok()).count()
+}
+
 /// Returns the items that `--only` selects by id or number, or all of them if it is not given.
 ///
 /// # Errors

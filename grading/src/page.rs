@@ -184,7 +184,7 @@ enum Source {
 
 fn total_test_count(files: &Files) -> usize {
     let packages = labs::fingerprint::packages(files);
-    packages.iter().map(|package| corpus::scenarios(files, package).len()).sum()
+    packages.iter().map(|package| corpus::test_count(files, package)).sum()
 }
 
 /// Says whether tests have been added or removed since a figure was measured.
@@ -202,7 +202,7 @@ fn age(
             Source::Soak => results.soak.iter().map(|batch| &batch.origin).collect(),
             Source::Generated => continue,
         };
-        let tests = corpus::scenarios(files, package).len();
+        let tests = corpus::test_count(files, package);
         is_current.extend(origins.iter().map(|origin| origin.tests == tests));
     }
     if let Source::Generated = source {

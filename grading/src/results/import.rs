@@ -103,7 +103,7 @@ pub fn soak(
         let failures =
             report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
         let failures = failures.map(|failing| failing.replay.clone()).collect();
-        let tests = corpus::scenarios(&course.files, &package).len();
+        let tests = corpus::test_count(&course.files, &package);
         let origin = Origin { tests, ..origin.clone() };
         replace(
             &mut all_results.entry(package).or_default().soak,

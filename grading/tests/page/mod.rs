@@ -289,7 +289,9 @@ fn a_bug_must_cost_points_in_its_own_part() {
 
 #[test]
 fn figures_from_other_tests_are_marked() {
-    let scenarios = grading::corpus::scenarios(&files(), "raft").into_iter().collect();
+    let is_raft = |name: &String| name.starts_with("lab2") || name.starts_with("lab4");
+    let names = grading::book::tables::tests(&files()).into_iter().map(|test| test.name);
+    let scenarios = names.filter(is_raft).collect();
     let current = Header { scenarios, ..header() };
     let [killed, survived] = mutants().map(Line::Mutant);
     let steps = [

@@ -45,6 +45,7 @@ fn every_operation(seed: u64) -> Run {
         repeats.repeat("After a snapshot").await?;
 
         await_snapshots(&cluster, &cluster.others(&[lagging])).await?;
+        cluster.start_server(lagging);
         elect(&cluster, lagging).await?;
         repeats.repeat("After a snapshot transfer").await?;
 
@@ -108,9 +109,8 @@ pub(super) async fn await_snapshots_with(
     ))
 }
 
-/// Restarts one of three servers, and makes it the only one that can win the next election.
+/// Makes one of three servers the only one that can win the next election.
 pub(super) async fn elect(cluster: &Cluster, server: Server) -> ScenarioResult {
-    cluster.start_server(server);
     let coordinator = cluster.await_coordinator(&cluster.all()).await?;
     let third = cluster.others(&[server, coordinator])[0];
     cluster.crash(third);

@@ -1,11 +1,13 @@
 //! Lab 3B: snapshots with large values, large numbers and unusual cluster sizes.
 
 use super::every_operation::{LOG_BYTES, await_snapshots_with, elect};
+use crate::cluster::Cluster;
 use crate::extremes::Extreme;
 use crate::harness::simulate;
 use crate::repeats::Repeats;
 use crate::setup::Setup;
-use scenario::{Run, Scenario};
+use raft::core::Server;
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 
 pub(super) const EXTREMES: Scenario = Scenario {
     name: "lab3b_13_extremes",
@@ -41,6 +43,7 @@ fn extremes(seed: u64) -> Run {
             row.execute(&mut repeats).await?;
             await_snapshots_with(&cluster, &cluster.others(lagging.as_slice()), filler).await?;
             if let Some(lagging) = lagging {
+                catch_up(&cluster, lagging).await?;
                 elect(&cluster, lagging).await?;
                 repeats.check_values("After a snapshot transfer that followed").await?;
             }
@@ -52,4 +55,25 @@ fn extremes(seed: u64) -> Run {
             repeats.finish().await
         })
     })
+}
+
+/// Restarts a server, and waits until it has received the snapshot.
+async fn catch_up(cluster: &Cluster, server: Server) -> ScenarioResult {
+    // Raft may send megabytes in tiny chunks.
+    const MAX_SECONDS: u64 = 300;
+    let committed = cluster.all().into_iter().map(|other| cluster.commit_index(other)).max();
+    cluster.start_server(server);
+    for _ in 0..MAX_SECONDS * 10 {
+        if Some(cluster.commit_index(server)) >= committed {
+            return Ok(());
+        }
+        cluster.sleep_ms(100).await;
+    }
+    Err(unmet(
+        "§7",
+        format!("{server} had not caught up {MAX_SECONDS} s after its restart."),
+        "It should have received the leader's snapshot, because no message was lost and no client \
+         was writing.",
+        cluster.witnesses(&cluster.all()),
+    ))
 }
