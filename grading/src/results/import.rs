@@ -1,6 +1,7 @@
 //! Imports the output of other commands into the results.
 
-use super::{MutantResult, Origin, ResultsByPackage, SoakResult, VariantResult, replace};
+use super::{MutantResult, Origin, ResultsByPackage, SoakResult, VariantResult};
+use super::{replace, retain_results};
 use crate::bench::Course;
 use crate::corpus;
 use crate::json_lines::Line;
@@ -57,6 +58,10 @@ pub fn lines(
                     .iter()
                     .find(|mutant| mutant.id == line.id)
                     .ok_or_else(|| unknown_id_error(&line.id))?;
+                // The mutant may have moved from another package.
+                for results in all_results.values_mut() {
+                    retain_results(&mut results.mutants, |id| id != line.id);
+                }
                 let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
                 replace(results, origin(&line.package)?, MutantResult::new(&line, mutant));
             }
