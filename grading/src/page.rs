@@ -116,9 +116,9 @@ The samples are small, and the model was asked for the kinds that the tests were
 of less than a byte per request, growth in a controller, and counters that a core starts at 0 and that overflow after thousands of steps.
 
 `cargo kit generated --own-part` tries small mutations, such as a different comparison or a removed statement, against only their own part's
-tests without seeds. Of the 1,510 in labs 2 and 5, those catch 1,162, and `grading/harmless.toml` explains 266. Another 46 change no trace
-of their part, mostly because only later parts reach that code. The last 36 waste time, messages or disk space, and at least one can
-stall until the next command (model-labelled). Labs 1, 3, 4 and 6 have not been measured in this way.
+tests without seeds. Of the 1,510 in labs 2 and 5, those catch 1,163, and `grading/harmless.toml` explains 266. Another 46 change no trace
+of their part, mostly because only later parts reach that code. The last 35 waste time, messages or disk space (model-labelled).
+Labs 1, 3, 4 and 6 have not been measured in this way.
 
 ## Known bugs and correct code
 

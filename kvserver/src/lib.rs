@@ -40,7 +40,7 @@ pub use alone::LoneServer;
 pub use limits::Limits;
 pub use machine::Machine;
 pub use replica::{Replica, load, replay, save};
-pub use service::MachineHooks;
+pub use service::{MachineHooks, NEW_MACHINE};
 pub use start::{KvServer, PeerEnds, StartError};
 
 #[doc(hidden)]

@@ -32,12 +32,17 @@ pub trait MachineHooks {
     }
 }
 
+/// The snapshot with which tests start a machine that has executed nothing.
+#[doc(hidden)]
+pub const NEW_MACHINE: &[u8] = b"the machine has executed nothing";
+
 /// The default hooks, which add nothing to the students' code.
 pub(crate) struct NoHooks;
 
 impl MachineHooks for NoHooks {
     fn restore(&self, snap: &Snap) -> Machine {
-        Machine::restore(&snap.data)
+        // Lab 3A starts servers at a large index, before `Machine::restore` is written.
+        if snap.data == NEW_MACHINE { Machine::default() } else { Machine::restore(&snap.data) }
     }
 }
 

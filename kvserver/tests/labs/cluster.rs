@@ -1,13 +1,13 @@
 //! A simulated cluster of replicated servers, and its clients.
 
 use crate::client::{Client, RawClient, connect};
-use crate::programs::memory::{EMPTY_SNAPSHOT, START_EMPTY};
 use crate::programs::{self, RunningServer, START_REPLICATED, ServerSettings};
 use crate::repeats::Store;
 use crate::setup::Setup;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvRpcRequest, KvRpcResponse, Request, Response, SERVICE, Status};
 use kvclient::remote::Remote;
+use kvserver::NEW_MACHINE;
 use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{End, Host};
 use labrpc_sim::{Link, Sim};
@@ -68,8 +68,7 @@ impl Cluster {
         }
         let mut saved = Saved { hard: Hard { term, vote: None }, ..Saved::default() };
         if index > 0 {
-            let program = programs::start(&self.sim, self.helper_host(), &START_EMPTY, ());
-            saved.snap = Some(Snap { index, term, data: program.call(&EMPTY_SNAPSHOT, ()) });
+            saved.snap = Some(Snap { index, term, data: NEW_MACHINE.into() });
             saved.log = Log::after((index, term), Vec::new());
         }
         Some(saved)

@@ -43,7 +43,8 @@ impl Extreme {
             Extreme::Servers(count) => Setup::new(name, count),
             Extreme::Bytes(_) => Setup::new(name, 3),
             Extreme::Boundary(boundary) => {
-                Setup { first_term: boundary - 2, ..Setup::new(name, 3) }
+                let (first_term, first_index) = (boundary - 2, boundary - 20);
+                Setup { first_term, first_index, ..Setup::new(name, 3) }
             }
         }
     }
@@ -99,9 +100,9 @@ pub(crate) const LAB3A: Scenario = Scenario {
     part: "lab3a",
     points: 0,
     sentence: "Writes are repeated after crashes: in clusters of one to six servers, with values \
-               of up to 1 MiB, and with terms and IDs beyond 2^16 and 2^32.",
+               of up to 1 MiB, and with terms, indexes and IDs beyond 2^16 and 2^32.",
     source: "§8",
-    rules: &["K4", "K5", "K6"],
+    rules: &["K4", "K6"],
     seeded: false,
     run: replicated,
 };

@@ -139,6 +139,8 @@ impl Story {
             return self.lose_quorum(cluster);
         }
 
+        // No command follows that would make the leader send its first entries again.
+        cluster.lose_all();
         self.await_delivery(cluster, self.last_id)?;
         match self.part {
             Part::Membership => self.change_members(cluster),

@@ -5,7 +5,6 @@ use crate::cluster::Cluster;
 use crate::extremes::Extreme;
 use crate::harness::simulate;
 use crate::repeats::Repeats;
-use crate::setup::Setup;
 use raft::core::Server;
 use scenario::{Run, Scenario, ScenarioResult, unmet};
 
@@ -24,14 +23,13 @@ pub(super) const EXTREMES: Scenario = Scenario {
 fn extremes(seed: u64) -> Run {
     Extreme::play_all(&[1, 2, 4], |row| {
         let setup = row.setup(EXTREMES.name).with_snapshots(LOG_BYTES as u64);
-        let (first_index, filler) = match row {
-            Extreme::Boundary(boundary) => (boundary - 20, LOG_BYTES),
+        let filler = match row {
             // A server may let its log grow to the size of its snapshot.
-            Extreme::Bytes(bytes) => (0, bytes / 2),
-            Extreme::Servers(_) => (0, LOG_BYTES),
+            Extreme::Bytes(bytes) => bytes / 2,
+            Extreme::Servers(_) | Extreme::Boundary(_) => LOG_BYTES,
         };
 
-        simulate(seed, Setup { first_index, ..setup }, async move |cluster| {
+        simulate(seed, setup, async move |cluster| {
             let servers = cluster.all();
             let coordinator = cluster.await_coordinator(&servers).await?;
             let lagging = cluster.others(&[coordinator]).pop().filter(|_| servers.len() == 3);

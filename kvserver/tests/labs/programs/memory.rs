@@ -1,12 +1,10 @@
 //! The functions with which scenarios measure a program's memory, and keep its log short.
 
 use super::{ClientProgram, Lone, Replicated};
-use kvserver::Machine;
 use raft::Raft;
-use scenario::program::{Entry, Function, Start};
+use scenario::program::{Entry, Function};
 
-pub(crate) const ENTRIES: &[&dyn Entry] =
-    &[&LONE_HEAP, &SERVER_HEAP, &CLIENT_HEAP, &COMPACT, &START_EMPTY, &EMPTY_SNAPSHOT];
+pub(crate) const ENTRIES: &[&dyn Entry] = &[&LONE_HEAP, &SERVER_HEAP, &CLIENT_HEAP, &COMPACT];
 
 /// These return the bytes in use in the program's process, which it may share with other nodes.
 pub(crate) const LONE_HEAP: Function<Lone, (), usize> =
@@ -26,9 +24,3 @@ pub(crate) const COMPACT: Function<Replicated, (), ()> = Function {
         raft.snapshot(applied, Vec::new());
     },
 };
-
-pub(crate) const START_EMPTY: Start<Machine, ()> =
-    Start { name: "start an empty machine", run: |_, ()| Machine::default() };
-
-pub(crate) const EMPTY_SNAPSHOT: Function<Machine, (), Vec<u8>> =
-    Function { name: "empty snapshot", run: |machine, ()| kvserver::save(machine) };
