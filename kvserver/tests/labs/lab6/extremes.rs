@@ -65,9 +65,7 @@ fn move_shards(seed: u64) -> Run {
             row.execute(&mut repeats).await?;
             world.join(&[G2]).await?;
             world.leave(&[G1]).await?;
-            // The large values have left G1, and replaying them would only take time.
-            let groups: &[_] = if matches!(row, Extreme::Bytes(_)) { &[G2] } else { &[G1, G2] };
-            for &group in groups {
+            for group in [G1, G2] {
                 world.crash_group(group);
                 world.start_group(group);
             }
