@@ -5,8 +5,8 @@ use crate::bytes::{bytes_parser, quoted};
 use crate::requester::Requester;
 use crate::show::{escape_line, json as print_json, print};
 use clap::Args;
-use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
+use kv_cluster::{NodeClient, json};
 use kv_store::{
     Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read,
     Revision,
@@ -94,7 +94,15 @@ pub(crate) async fn compact(
                 .revision
         }
     };
-    requester.execute(&Command::Compact(revision)).await?;
+
+    let compact =
+        async |node: &NodeClient| node.execute(context(), Command::Compact(revision)).await;
+    match requester.send_once(compact).await? {
+        Ok(_) => {}
+        // A deletion that exceeds the history's limit compacts everything before it.
+        Err(CommandError::Compacted(_)) if before.is_none() => {}
+        Err(error) => return Err(error.into()),
+    }
     print(&format!("compacted revisions before {revision}\n"))
 }
 

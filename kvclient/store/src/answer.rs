@@ -50,7 +50,8 @@ pub enum Done {
     Delete(u64, Vec<Pair>),
     /// Whether all conditions held, and the response to each executed operation.
     Txn(bool, Vec<Answer>),
-    /// Revisions were compacted, a lease was granted or revoked, or users or roles were changed.
+    /// Revisions were compacted, a lease was granted or revoked, or users or roles were changed. Also
+    /// stands for results that were [omitted](crate::Store::execute_within).
     Settled,
 }
 

@@ -1,6 +1,6 @@
 //! The change history: compaction, and the events for watchers.
 
-use crate::history::Change;
+use crate::history::{Change, Changes};
 use crate::record::Version;
 use crate::versions::Versions;
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
@@ -9,9 +9,12 @@ use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 /// exceed it.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
-/// How many compacted changes each command removes from memory, plus two for each change it makes.
-/// Small steps keep a large compaction from blocking other commands.
-const CLEANUP_BATCH: usize = 64;
+/// How many compacted changes each command removes from memory, even if it writes nothing. Small
+/// steps keep a large compaction from blocking other commands.
+const CLEANUP_BATCH: u64 = 64;
+/// A command takes another step for each this many bytes that it adds. A step frees more than that,
+/// so the store does not grow while it has compacted changes, even if it is never idle.
+const BYTES_PER_CLEANUP_STEP: u64 = 20;
 
 impl Store {
     /// Compacts the history before this revision.
@@ -19,15 +22,21 @@ impl Store {
         let revision = self.gap_end(revision).unwrap_or(revision);
         let allowed = self.compacted..=self.revision;
         assert!(allowed.contains(&revision), "compaction to {revision}, outside {allowed:?}");
-        self.compacted = revision;
+        let previous = std::mem::replace(&mut self.compacted, revision);
         self.gaps.retain(|(_, first)| *first > revision);
-        let changes = &mut self.changes;
-        while let Some(change) =
-            changes.list.get(changes.compacted_count).filter(|change| change.revision < revision)
-        {
-            let bytes = changes.bytes.checked_sub(change.size.into());
-            changes.bytes = bytes.expect("all changes are counted");
-            changes.compacted_count += 1;
+
+        let Changes { list, compacted_count, bytes, tombstone_bytes, .. } = &mut self.changes;
+        for change in list.range(*compacted_count..) {
+            if change.revision > revision {
+                break;
+            }
+            if change.revision > previous {
+                *tombstone_bytes += change.tombstone_bytes();
+            }
+            if change.revision < revision {
+                *bytes = bytes.checked_sub(change.size()).expect("all changes are counted");
+                *compacted_count += 1;
+            }
         }
     }
 
@@ -80,6 +89,14 @@ impl Store {
         oldest
     }
 
+    /// Whether the deletions at the compacted revision take a notable share of the memory, and
+    /// compacting the next revision would free them.
+    pub fn can_compact_deletions(&self) -> bool {
+        self.revision > self.compacted
+            && self.changes.compacted_count == 0
+            && self.changes.tombstone_bytes > self.total_bytes() / 100
+    }
+
     /// Compacts the oldest revisions until the history fits its size limit. The latest revision is
     /// always kept.
     pub(crate) fn limit_history(&mut self) {
@@ -117,6 +134,7 @@ impl Store {
             return false;
         };
         self.keys.remove_obsolete(&change.key, floor, change.revision);
+        changes.tombstone_bytes -= change.tombstone_bytes();
         changes.list.pop_front();
         changes.compacted_count =
             changes.compacted_count.checked_sub(1).expect("only compacted changes are removed");
@@ -133,13 +151,16 @@ impl Store {
         true
     }
 
-    /// Enforces the history size limit and frees some memory. Called at the end of every command.
-    pub(crate) fn finish_command(&mut self, change_count: u32) {
+    /// Enforces the history size limit and frees some memory. Called at the end of every command,
+    /// with the bytes that it has added.
+    pub(crate) fn finish_command(&mut self, added_bytes: u64) {
+        let compacted = self.compacted;
         self.limit_history();
-        // Sweeping is left to idle time: with a full history, it would look up every key twice.
+        // With a full history, sweeping would look up every key twice.
+        let sweeps = self.compacted == compacted;
         let floor = self.floor();
-        for _ in 0..CLEANUP_BATCH + 2 * change_count as usize {
-            if !self.remove_oldest_change(floor) {
+        for _ in 0..CLEANUP_BATCH + added_bytes / BYTES_PER_CLEANUP_STEP {
+            if !(self.remove_oldest_change(floor) || sweeps && self.sweep_change(floor)) {
                 break;
             }
         }
@@ -236,7 +257,7 @@ impl EventScan {
     }
 }
 
-fn event(change: &Change, versions: &Versions, has_old: bool) -> Option<Event> {
+fn event(change: &Change, versions: Versions<'_>, has_old: bool) -> Option<Event> {
     let Change { revision, order, ref key, .. } = *change;
     let new = versions.version_for_change(revision, order)?;
     // As in etcd, the previous pair is the one before the whole revision, and a new key has none.

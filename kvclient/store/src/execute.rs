@@ -7,8 +7,12 @@ use crate::history::Change;
 use crate::record::{Version, VersionRef};
 use crate::store::LeaseState;
 use crate::{
-    Answer, Bytes, Command, CommandError, Delete, Done, Operation, Pair, Put, Read, Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, Operation, Pair, Put, Read, ReadResult,
+    Revision, Store,
 };
+
+/// The number of keys that a deletion looks up at a time.
+const DELETE_BATCH: usize = 1_024;
 
 /// An operation to execute. For a transaction, contains only the selected branch.
 enum PlannedOperation<'a> {
@@ -56,9 +60,17 @@ impl PlannedOperation<'_> {
 struct PendingRevision {
     revision: Revision,
     change_count: u32,
+    /// The memory that is left for results; `None` if they are omitted.
+    result_bytes: Option<usize>,
 }
 
 impl PendingRevision {
+    /// Takes memory for a result. Returns false if the results are omitted, now or already.
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.result_bytes = self.result_bytes.and_then(|left| left.checked_sub(bytes));
+        self.result_bytes.is_some()
+    }
+
     /// Returns the current revision of the store.
     fn current_revision(&self) -> Revision {
         if self.change_count > 0 { self.revision } else { self.revision - 1 }
@@ -71,7 +83,26 @@ impl Store {
     /// # Errors
     /// Returns an error, and changes nothing, if the command is invalid.
     pub fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
-        let mut pending = PendingRevision { revision: self.revision + 1, change_count: 0 };
+        self.execute_within(command, usize::MAX)
+    }
+
+    /// Like [`execute`](Self::execute), but the result of an operation is [`Done::Settled`] if its
+    /// pairs would take more than `max_result_bytes`, or if that limit is 0. The limit never changes
+    /// what the command does.
+    ///
+    /// # Errors
+    /// Returns an error, and changes nothing, if the command is invalid.
+    pub fn execute_within(
+        &mut self,
+        command: &Command,
+        max_result_bytes: usize,
+    ) -> Result<Answer, CommandError> {
+        let bytes_before = self.total_bytes();
+        let mut pending = PendingRevision {
+            revision: self.revision + 1,
+            change_count: 0,
+            result_bytes: (max_result_bytes > 0).then_some(max_result_bytes),
+        };
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
@@ -128,7 +159,7 @@ impl Store {
             }
         };
         self.revision = pending.current_revision();
-        self.finish_command(pending.change_count);
+        self.finish_command(self.total_bytes().saturating_sub(bytes_before));
         Ok(Answer { revision: self.revision, done })
     }
 
@@ -145,7 +176,7 @@ impl Store {
 
     fn evaluate(&self, plan: &PlannedOperation<'_>) -> Answer {
         let done = match plan {
-            PlannedOperation::Read(read) => Done::Read(self.execute_read(read)),
+            PlannedOperation::Read(read) => Done::Read(self.read_all(read)),
             PlannedOperation::Txn(succeeded, branch) => {
                 Done::Txn(*succeeded, branch.iter().map(|step| self.evaluate(step)).collect())
             }
@@ -200,20 +231,47 @@ impl Store {
 
     fn perform(&mut self, plan: &PlannedOperation<'_>, pending: &mut PendingRevision) -> Answer {
         let done = match plan {
-            PlannedOperation::Read(read) => Done::Read(self.execute_read(read)),
+            PlannedOperation::Read(read) => Done::Read(self.read_pending(read, pending)),
             PlannedOperation::Put(put) => Done::Put(self.put(put, pending)),
-            PlannedOperation::Delete(delete) => {
-                let existing = self.keys.range(&delete.keys, Revision::MAX);
-                let keys: Vec<Bytes> = existing.map(|(key, _)| key.clone()).collect();
-                let deleted = keys.iter().map(|key| self.delete_key(key, pending));
-                Done::Delete(keys.len() as u64, deleted.filter(|_| delete.previous).collect())
-            }
+            PlannedOperation::Delete(delete) => self.delete(delete, pending),
             PlannedOperation::Txn(succeeded, branch) => Done::Txn(
                 *succeeded,
                 branch.iter().map(|step| self.perform(step, pending)).collect(),
             ),
         };
+        let done = if pending.result_bytes.is_some() { done } else { Done::Settled };
         Answer { revision: pending.current_revision(), done }
+    }
+
+    /// Reads during a command. The result is empty if the command's results are omitted.
+    fn read_pending(&self, read: &Read, pending: &mut PendingRevision) -> ReadResult {
+        let Some(result) = pending.result_bytes.and_then(|left| self.read_within(read, left))
+        else {
+            pending.result_bytes = None;
+            return ReadResult::default();
+        };
+        pending.reserve(size_of_val(&result.pairs[..]));
+        result
+    }
+
+    /// Deletes the keys in a range, without ever listing all of them.
+    fn delete(&mut self, delete: &Delete, pending: &mut PendingRevision) -> Done {
+        let mut count = 0;
+        let mut previous = Vec::new();
+        loop {
+            let existing = self.keys.range(&delete.keys, Revision::MAX).take(DELETE_BATCH);
+            let batch: Vec<Bytes> = existing.map(|(key, _)| key.clone()).collect();
+            for key in &batch {
+                let pair = self.delete_key(key, pending);
+                if delete.previous && pending.reserve(size_of::<Pair>()) {
+                    previous.push(pair);
+                }
+            }
+            count += batch.len() as u64;
+            if batch.len() < DELETE_BATCH {
+                return Done::Delete(count, previous);
+            }
+        }
     }
 
     /// Writes a key. Returns the previous pair if it was requested.

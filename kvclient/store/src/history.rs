@@ -1,7 +1,9 @@
 //! The list of changes: which key changed at which revision.
 
+use crate::index::tombstone_bytes;
 use crate::{Bytes, Revision, Version};
 use std::collections::VecDeque;
+use std::num::NonZeroU32;
 use std::ops::RangeFrom;
 
 /// The default history size limit in bytes. It keeps memory bounded if no client compacts: above
@@ -9,7 +11,7 @@ use std::ops::RangeFrom;
 /// value plus 64 bytes.
 pub const DEFAULT_HISTORY_BYTES: u64 = 128 << 20;
 /// The bytes charged for each change in addition to its key and value.
-const CHANGE_OVERHEAD: usize = 64;
+const CHANGE_OVERHEAD: NonZeroU32 = NonZeroU32::new(64).expect("it is not zero");
 pub(crate) const CHUNK_LEN: usize = 1024;
 
 /// A change to a key.
@@ -18,15 +20,30 @@ pub(crate) struct Change {
     pub(crate) revision: Revision,
     /// The position within the revision.
     pub(crate) order: u32,
-    pub(crate) size: u32,
+    /// The length of the value plus the overhead; `None` for a deletion.
+    value_size: Option<NonZeroU32>,
     pub(crate) key: Bytes,
 }
 
 impl Change {
     pub(crate) fn new(key: Bytes, version: &Version) -> Change {
-        let value_len = version.value.as_deref().map_or(0, <[u8]>::len);
-        let size = u32::try_from(key.len() + value_len + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
-        Change { revision: version.modified, order: version.order, size, key }
+        let value_size = version.value.as_ref().map(|value| {
+            CHANGE_OVERHEAD.saturating_add(u32::try_from(value.len()).unwrap_or(u32::MAX))
+        });
+        Change { revision: version.modified, order: version.order, value_size, key }
+    }
+
+    /// Returns the bytes that count towards the history's limit.
+    pub(crate) fn size(&self) -> u64 {
+        self.key.len() as u64 + u64::from(self.value_size.unwrap_or(CHANGE_OVERHEAD).get())
+    }
+
+    /// Returns the memory that a deletion keeps once its key's values are gone; 0 for a put.
+    pub(crate) fn tombstone_bytes(&self) -> u64 {
+        match self.value_size {
+            Some(_) => 0,
+            None => tombstone_bytes(&self.key) + size_of::<Change>() as u64,
+        }
     }
 }
 
@@ -98,13 +115,15 @@ pub(crate) struct Changes {
     pub(crate) swept_count: usize,
     /// The total size of the changes that are not compacted.
     pub(crate) bytes: u64,
+    /// The memory of the deletions in the list up to and including the compacted revision.
+    pub(crate) tombstone_bytes: u64,
 }
 
 impl Changes {
     pub(crate) fn push(&mut self, change: Change) {
         let last = self.list.iter().next_back().map(|last| (last.revision, last.order));
         assert!(last <= Some((change.revision, change.order)), "the history is out of order");
-        self.bytes += u64::from(change.size);
+        self.bytes += change.size();
         self.list.push_back(change);
     }
 

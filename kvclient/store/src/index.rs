@@ -5,26 +5,42 @@
 
 use crate::key_map::KeyMap;
 use crate::record::{Record, VersionRef};
-use crate::versions::Versions;
+use crate::versions::{Deletion, Records, Versions};
 use crate::{Bytes, Keys, Revision, Version};
 
 /// The bytes charged for a key's place in a map, in addition to the place of its first version.
 const KEY_SLOT_BYTES: u64 = 24;
+/// The bytes charged for a [`Deletion`].
+const DELETION_BYTES: u64 = 24;
+
+/// Returns the memory of a key of which only its deletion remains.
+pub(crate) fn tombstone_bytes(key: &Bytes) -> u64 {
+    KEY_SLOT_BYTES + key.heap_bytes() + DELETION_BYTES
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    pub(crate) live: KeyMap,
-    deleted: KeyMap,
+    pub(crate) live: KeyMap<Records>,
+    deleted: KeyMap<(Records, Deletion)>,
     /// The revision of the latest deletion.
     last_deletion: Revision,
     /// An estimate of the memory that the keys and versions take.
     pub(crate) bytes: u64,
+    /// The number of versions of all keys.
+    pub(crate) version_count: usize,
+}
+
+fn deleted_versions((records, deletion): &(Records, Deletion)) -> Versions<'_> {
+    Versions { records, deletion: Some(*deletion) }
 }
 
 impl Index {
     /// Returns the versions of a key, even if it has been deleted.
-    pub(crate) fn get(&self, key: &Bytes) -> Option<&Versions> {
-        self.live.get(key).or_else(|| self.deleted.get(key)).map(|(_, versions)| versions)
+    pub(crate) fn get(&self, key: &Bytes) -> Option<Versions<'_>> {
+        match self.live.get(key) {
+            Some((_, records)) => Some(records.versions()),
+            None => self.deleted.get(key).map(|(_, entry)| deleted_versions(entry)),
+        }
     }
 
     /// Returns the keys in this range in order. Keys that were deleted at or before `revision` may
@@ -33,13 +49,16 @@ impl Index {
         &self,
         keys: &Keys,
         revision: Revision,
-    ) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
+    ) -> impl Iterator<Item = (&Bytes, Versions<'_>)> + use<'_> {
         let mut live = entries(&self.live, Some(keys)).peekable();
         let deleted_keys = (revision < self.last_deletion).then_some(keys);
         let mut deleted = entries(&self.deleted, deleted_keys).peekable();
         std::iter::from_fn(move || {
-            let is_first = |(key, _): &(&Bytes, _)| live.peek().is_none_or(|next| *key < next.0);
-            deleted.next_if(is_first).or_else(|| live.next())
+            let is_first = |(key, _): &&(Bytes, _)| live.peek().is_none_or(|next| *key < next.0);
+            match deleted.next_if(is_first) {
+                Some((key, entry)) => Some((key, deleted_versions(entry))),
+                None => live.next().map(|(key, records)| (key, records.versions())),
+            }
         })
     }
 
@@ -52,54 +71,71 @@ impl Index {
     ) -> (Bytes, Version) {
         // Finding the key is most of the cost, so overwriting it needs only one search.
         let live = self.live.get_mut(key);
-        let version = next(live.as_ref().map(|(_, versions)| versions.last()));
+        let version = next(live.as_ref().map(|(_, records)| records.versions().last()));
+        self.version_count += 1;
+
+        if version.value.is_none() {
+            let (key, records) = self.live.remove(key).unwrap_or_else(|| self.take_missing(key));
+            self.bytes += DELETION_BYTES;
+            self.last_deletion = self.last_deletion.max(version.modified);
+            let deletion = Deletion { revision: version.modified, order: version.order };
+            self.deleted.insert(key.clone(), (records, deletion));
+            return (key, version);
+        }
+
         let record = Record::new(&version);
         self.bytes += record.bytes();
-
-        let existing = match live {
-            Some((key, versions)) if version.value.is_some() => {
-                versions.push(record);
-                return (key.clone(), version);
-            }
-            Some(_) => self.live.remove(key),
-            None => self.deleted.remove(key),
-        };
-        let (key, versions) = if let Some((key, mut versions)) = existing {
-            versions.push(record);
-            (key, versions)
-        } else {
-            self.bytes += KEY_SLOT_BYTES + key.heap_bytes();
-            (key.clone(), Versions::One(record))
-        };
-
-        if version.value.is_some() {
-            self.live.insert(key.clone(), versions);
-        } else {
-            self.last_deletion = self.last_deletion.max(version.modified);
-            self.deleted.insert(key.clone(), versions);
+        if let Some((key, records)) = live {
+            records.push(record);
+            return (key.clone(), version);
         }
+        let (key, mut records) = self.take_missing(key);
+        records.push(record);
+        self.live.insert(key.clone(), records);
         (key, version)
+    }
+
+    /// Removes and returns the history of a key that does not exist.
+    fn take_missing(&mut self, key: &Bytes) -> (Bytes, Records) {
+        let Some((key, (mut records, deletion))) = self.deleted.remove(key) else {
+            self.bytes += KEY_SLOT_BYTES + key.heap_bytes();
+            return (key.clone(), Records::None);
+        };
+        let record = Record::new(&deletion.version().to_version());
+        self.bytes += record.bytes() - DELETION_BYTES;
+        records.push(record);
+        (key, records)
     }
 
     /// Removes the versions of a key up to `until` that are not visible at or after `floor`.
     pub(crate) fn remove_obsolete(&mut self, key: &Bytes, floor: Revision, until: Revision) {
-        let Some((_, versions)) = self.live.get_mut(key).or_else(|| self.deleted.get_mut(key))
-        else {
+        let (records, deletion) = if let Some((_, records)) = self.live.get_mut(key) {
+            (records, None)
+        } else if let Some((_, (records, deletion))) = self.deleted.get_mut(key) {
+            (records, Some(*deletion))
+        } else {
             return;
         };
-        let (mut freed_bytes, is_empty) = versions.remove_obsolete(floor, until);
-        if is_empty {
-            self.deleted.remove(key).expect("compaction removes only deleted keys");
-            freed_bytes += KEY_SLOT_BYTES + key.heap_bytes();
+
+        let mut freed_bytes = 0;
+        while let Some(bytes) = records.pop_obsolete(deletion, floor, until) {
+            freed_bytes += bytes;
+            self.version_count -= 1;
+        }
+        // All that can still be obsolete is the deletion.
+        if deletion.is_some() && (Versions { records, deletion }).is_oldest_obsolete(floor, until) {
+            self.deleted.remove(key);
+            freed_bytes += tombstone_bytes(key);
+            self.version_count -= 1;
         }
         self.bytes = self.bytes.checked_sub(freed_bytes).expect("all versions are counted");
     }
 }
 
-fn entries<'a>(
-    map: &'a KeyMap,
+fn entries<'a, V>(
+    map: &'a KeyMap<V>,
     keys: Option<&Keys>,
-) -> impl Iterator<Item = (&'a Bytes, &'a Versions)> + use<'a> {
+) -> impl Iterator<Item = &'a (Bytes, V)> + use<'a, V> {
     let (single_key, rest, end) = match keys {
         None => (None, None, None),
         // A range searches the map twice.
@@ -108,6 +144,5 @@ fn entries<'a>(
         Some(Keys::From(first)) => (None, Some(map.iter_from(first)), None),
     };
     let entries = single_key.into_iter().chain(rest.into_iter().flatten());
-    let entries = entries.map(|(key, versions)| (key, versions));
-    entries.take_while(move |(key, _)| end.as_ref().is_none_or(|end| *key < end))
+    entries.take_while(move |(key, _)| end.as_ref().is_none_or(|end| key < end))
 }

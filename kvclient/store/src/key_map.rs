@@ -4,33 +4,38 @@
 //! `BTreeMap`, whose nodes stay half empty if keys are inserted in order.
 
 use crate::Bytes;
-use crate::versions::Versions;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 const MAX_CHUNK_LEN: usize = 64;
 const GROWTH_STEP: usize = 4;
 
-type Entry = (Bytes, Versions);
+type Entry<V> = (Bytes, V);
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct KeyMap {
+#[derive(Clone, Debug)]
+pub(crate) struct KeyMap<V> {
     /// Non-empty chunks, each under a lower bound of its keys.
-    chunks: BTreeMap<Bytes, Vec<Entry>>,
+    chunks: BTreeMap<Bytes, Vec<Entry<V>>>,
     pub(crate) len: usize,
 }
 
-fn search(chunk: &[Entry], key: &Bytes) -> Result<usize, usize> {
+impl<V> Default for KeyMap<V> {
+    fn default() -> Self {
+        KeyMap { chunks: BTreeMap::new(), len: 0 }
+    }
+}
+
+fn search<V>(chunk: &[Entry<V>], key: &Bytes) -> Result<usize, usize> {
     chunk.binary_search_by(|(other, _)| other.cmp(key))
 }
 
-impl KeyMap {
-    pub(crate) fn get(&self, key: &Bytes) -> Option<&Entry> {
+impl<V> KeyMap<V> {
+    pub(crate) fn get(&self, key: &Bytes) -> Option<&Entry<V>> {
         let (_, chunk) = self.chunks.range::<Bytes, _>(..=key).next_back()?;
         Some(&chunk[search(chunk, key).ok()?])
     }
 
-    pub(crate) fn get_mut(&mut self, key: &Bytes) -> Option<(&Bytes, &mut Versions)> {
+    pub(crate) fn get_mut(&mut self, key: &Bytes) -> Option<(&Bytes, &mut V)> {
         let (_, chunk) = self.chunks.range_mut::<Bytes, _>(..=key).next_back()?;
         let index = search(chunk, key).ok()?;
         let (key, value) = &mut chunk[index];
@@ -38,7 +43,7 @@ impl KeyMap {
     }
 
     /// Returns the entries at and after this key, in order.
-    pub(crate) fn iter_from(&self, key: &Bytes) -> impl Iterator<Item = &Entry> + use<'_> {
+    pub(crate) fn iter_from(&self, key: &Bytes) -> impl Iterator<Item = &Entry<V>> + use<'_, V> {
         let first = self.chunks.range::<Bytes, _>(..=key).next_back();
         let first = first.map_or(&[][..], |(_, chunk)| {
             &chunk[search(chunk, key).unwrap_or_else(|index| index)..]
@@ -48,7 +53,7 @@ impl KeyMap {
     }
 
     /// Inserts a key that is not in the map.
-    pub(crate) fn insert(&mut self, key: Bytes, value: Versions) {
+    pub(crate) fn insert(&mut self, key: Bytes, value: V) {
         let chunk = match self.chunks.range_mut::<Bytes, _>(..=&key).next_back() {
             Some((_, chunk)) => chunk,
             None => self.chunks.entry(Bytes::default()).or_default(),
@@ -67,7 +72,7 @@ impl KeyMap {
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &Bytes) -> Option<Entry> {
+    pub(crate) fn remove(&mut self, key: &Bytes) -> Option<Entry<V>> {
         let (bound, chunk) = self.chunks.range_mut::<Bytes, _>(..=key).next_back()?;
         let entry = chunk.remove(search(chunk, key).ok()?);
         self.len -= 1;
@@ -82,7 +87,7 @@ impl KeyMap {
 }
 
 /// Moves the entries, because `shrink_to_fit` lets the allocator keep the larger block.
-fn shrink(chunk: &mut Vec<Entry>) {
+fn shrink<V>(chunk: &mut Vec<Entry<V>>) {
     let mut smaller = Vec::with_capacity(chunk.len());
     smaller.append(chunk);
     *chunk = smaller;

@@ -8,6 +8,9 @@ use crate::{
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+/// The memory for a pair that is being sorted, in a tree whose nodes are partly empty.
+const SORTED_PAIR_BYTES: usize = 200;
+
 impl Store {
     /// Reads pairs.
     ///
@@ -18,7 +21,7 @@ impl Store {
             return Err(CommandError::NoKey);
         }
         self.check_revision(read)?;
-        Ok(Answer { revision: self.revision, done: Done::Read(self.execute_read(read)) })
+        Ok(Answer { revision: self.revision, done: Done::Read(self.read_all(read)) })
     }
 
     /// Returns up to `limit` pairs from the start of this key range, as of `revision`.
@@ -75,17 +78,25 @@ impl Store {
         gap.map(|(_, first)| *first)
     }
 
-    /// Executes a read. During a command, this includes the command's own writes.
-    pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
+    pub(crate) fn read_all(&self, read: &Read) -> ReadResult {
+        self.read_within(read, usize::MAX).expect("no result takes all memory")
+    }
+
+    /// Executes a read, unless its result takes more than `max_bytes`. During a command, this
+    /// includes the command's own writes.
+    pub(crate) fn read_within(&self, read: &Read, max_bytes: usize) -> Option<ReadResult> {
         let revision = read.revision.unwrap_or(Revision::MAX);
         let mut collector = Collector::default();
         for (key, versions) in self.keys.range(&read.keys, revision) {
             if let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) {
                 collector.add(read, key, version);
             }
+            if collector.bytes() > max_bytes {
+                return None;
+            }
         }
         collector.move_sorted(usize::MAX);
-        collector.result
+        Some(collector.result)
     }
 
     /// Whether a condition holds.
@@ -113,6 +124,11 @@ pub(crate) enum Rank {
 }
 
 impl Collector {
+    /// Returns the memory of the pairs. Their keys and values are shared with the store.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of_val(&self.result.pairs[..]) + self.sorted.len() * SORTED_PAIR_BYTES
+    }
+
     /// Adds the next existing key in the read's range.
     pub(crate) fn add(&mut self, read: &Read, key: &Bytes, version: VersionRef<'_>) {
         let Collector { result, sorted } = self;

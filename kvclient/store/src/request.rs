@@ -163,6 +163,38 @@ impl Operation {
         }
     }
 
+    /// Returns the highest number of pairs that the result can have, whatever the store contains.
+    pub fn max_pairs(&self) -> u64 {
+        let max_keys = |keys: &Keys| if let Keys::One(_) = keys { 1 } else { u64::MAX };
+        match self {
+            Operation::Read(read) if read.only_count => 0,
+            Operation::Read(read) => max_keys(&read.keys).min(read.limit.unwrap_or(u64::MAX)),
+            Operation::Put(put) => put.previous.into(),
+            Operation::Delete(delete) if delete.previous => max_keys(&delete.keys),
+            Operation::Delete(_) => 0,
+            Operation::Txn(txn) => {
+                let operations = txn.success.iter().chain(&txn.failure);
+                operations.map(Operation::max_pairs).fold(0, u64::saturating_add)
+            }
+        }
+    }
+
+    /// Returns a read-only operation that finds about as many pairs as this one would return.
+    pub fn dry_run(&self) -> Operation {
+        match self {
+            Operation::Read(_) => self.clone(),
+            Operation::Delete(delete) if delete.previous => {
+                Operation::Read(Read::of(delete.keys.clone()))
+            }
+            Operation::Put(_) | Operation::Delete(_) => Operation::Txn(Txn::default()),
+            Operation::Txn(txn) => Operation::Txn(Txn {
+                compare: txn.compare.clone(),
+                success: txn.success.iter().map(Operation::dry_run).collect(),
+                failure: txn.failure.iter().map(Operation::dry_run).collect(),
+            }),
+        }
+    }
+
     /// Whether the operation can only delete keys, regardless of its conditions.
     pub fn only_deletes(&self) -> bool {
         match self {

@@ -2,7 +2,7 @@
 
 use crate::read::{Collector, satisfies};
 use crate::record::VersionRef;
-use crate::{Answer, Bytes, CommandError, Done, Keys, Operation, Revision, Store};
+use crate::{Answer, Bytes, CommandError, Done, Keys, Operation, Pair, Revision, Store};
 use std::mem::take;
 use std::sync::{Arc, Weak};
 
@@ -88,6 +88,12 @@ impl Scan {
     /// Returns the number of pairs collected so far.
     pub fn pair_count(&self) -> usize {
         self.pair_count + self.collector.result.pairs.len() + self.collector.sorted.len()
+    }
+
+    /// Returns the memory of the pairs collected so far. Their keys and values are shared with the
+    /// store.
+    pub fn bytes(&self) -> usize {
+        self.pair_count * size_of::<Pair>() + self.collector.bytes()
     }
 
     /// Examines or sorts up to `budget` keys. Returns the answer once it is complete.

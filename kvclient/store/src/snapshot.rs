@@ -6,7 +6,7 @@
 
 use crate::auth::Auth;
 use crate::history::{CHUNK_LEN, Change};
-use crate::record::Version;
+use crate::record::{Version, VersionRef};
 use crate::store::LeaseState;
 use crate::{Bytes, Keys, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,9 @@ pub struct KeyHistory {
 /// keys count too, even if they are not part of the snapshot.
 const MAX_STEPS: usize = 10_000;
 
+/// The number of versions above which a key's history is long.
+const LONG_HISTORY: usize = 4_096;
+
 /// A snapshot that is being read. While it exists, the store retains the versions that it needs.
 #[derive(Debug)]
 pub struct Snapshot {
@@ -58,6 +61,7 @@ pub struct Snapshot {
     /// The keys collected for the next part, and their size in bytes.
     part: (Vec<KeyHistory>, usize),
     floor: Arc<Revision>,
+    omits_long_histories: bool,
 }
 
 /// The next part of a snapshot.
@@ -98,15 +102,35 @@ impl Store {
             missing_count: self.count() as i64,
             part: Default::default(),
             floor,
+            omits_long_histories: false,
         }
     }
 }
 
 impl Snapshot {
+    /// Makes [`next`](Self::next) return a key with a long history as a part of its own, without
+    /// any versions. Read them with [`versions`](Self::versions). Otherwise one part can be as
+    /// large as the history.
+    pub fn omit_long_histories(self) -> Snapshot {
+        Snapshot { omits_long_histories: true, ..self }
+    }
+
+    /// Returns a few thousand versions of a key, after its first `skip`; none at the end. Returns
+    /// `None` if the store has been replaced.
+    pub fn versions(&self, store: &Store, key: &Bytes, skip: usize) -> Option<Vec<Version>> {
+        let versions = store.keys.get(key).filter(|_| self.belongs_to(store))?;
+        let visible = versions.visible_versions(self.head.compacted, self.head.revision, skip);
+        Some(visible.take(LONG_HISTORY).map(VersionRef::to_version).collect())
+    }
+
+    fn belongs_to(&self, store: &Store) -> bool {
+        store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor))
+    }
+
     /// Returns the next keys, about `max_bytes` in total. The boundaries between parts also depend
     /// only on the commands.
     pub fn next(&mut self, store: &Store, max_bytes: usize) -> Next {
-        if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
+        if !self.belongs_to(store) {
             return Next::Replaced;
         }
         let Head { compacted, revision, .. } = self.head;
@@ -115,12 +139,19 @@ impl Snapshot {
         for (key, versions) in store.keys.range(&Keys::From(first), Revision::MIN) {
             let (keys, bytes) = &mut self.part;
             let collected = &mut self.collected;
-            if *bytes >= max_bytes && collected.is_empty() {
+            let visible = versions.visible_versions(compacted, revision, collected.len());
+            let is_omitted = self.omits_long_histories && visible.len() > LONG_HISTORY;
+            if (*bytes >= max_bytes && collected.is_empty()) || (is_omitted && !keys.is_empty()) {
                 self.next_key = Some(key.clone());
                 return Next::Part(std::mem::take(&mut self.part).0);
             }
+            if is_omitted {
+                let exists = versions.at(revision).is_some_and(|last| last.value.is_some());
+                self.missing_count -= i64::from(exists);
+                self.next_key = Some(Keys::all().after(key).first().clone());
+                return Next::Part(vec![KeyHistory { key: key.clone(), versions: Vec::new() }]);
+            }
 
-            let visible = versions.visible_versions(compacted, revision, collected.len());
             collected.reserve_exact(visible.len());
             for version in visible.take(steps_left) {
                 *bytes += size_of::<Version>() + version.value.map_or(0, |value| value.len());
@@ -152,6 +183,8 @@ pub struct StoreBuilder {
     /// The changes that can be watched, grouped by revision. Each group is freed once it has been
     /// sorted into the history, so the changes are not in memory twice.
     changes: BTreeMap<Revision, Vec<Change>>,
+    /// Likewise, the changes after the first [`CHUNK_LEN`] of a revision, grouped by position.
+    overflow: BTreeMap<(Revision, u32), Vec<Change>>,
 }
 
 impl StoreBuilder {
@@ -163,7 +196,7 @@ impl StoreBuilder {
         let to_lease =
             |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
         store.leases = head.leases.into_iter().map(to_lease).collect();
-        StoreBuilder { store, changes: BTreeMap::new() }
+        StoreBuilder { store, changes: BTreeMap::new(), overflow: BTreeMap::new() }
     }
 
     /// Sets the values of [`Snapshot::metadata`].
@@ -188,19 +221,49 @@ impl StoreBuilder {
     /// Adds a version of a key, after its older ones.
     pub fn add_version(&mut self, key: &Bytes, version: Version) {
         let change = self.store.add_version(key, |_| version);
-        if change.revision >= self.store.compacted {
-            self.changes.entry(change.revision / CHUNK_LEN as Revision).or_default().push(change);
+        if change.revision < self.store.compacted {
+            return;
         }
+        let group = match change.order / CHUNK_LEN as u32 {
+            0 => self.changes.entry(change.revision / CHUNK_LEN as Revision).or_default(),
+            chunk => self.overflow.entry((change.revision, chunk)).or_default(),
+        };
+        group.push(change);
+    }
+
+    /// Returns about how much memory the store takes so far.
+    pub fn bytes(&self) -> u64 {
+        self.store.total_bytes() + (self.store.version_count() * size_of::<Change>()) as u64
     }
 
     /// Returns the restored store.
     pub fn finish(mut self) -> Store {
-        for mut changes in self.changes.into_values() {
-            changes.sort_unstable_by_key(|change| (change.revision, change.order));
-            for change in changes {
-                self.store.changes.push(change);
-            }
+        for change in std::mem::take(&mut self.changes).into_values().flat_map(sorted) {
+            self.push_overflow_before(change.revision);
+            self.push(change);
         }
+        self.push_overflow_before(Revision::MAX);
         self.store
     }
+
+    fn push_overflow_before(&mut self, revision: Revision) {
+        while let Some(group) = self.overflow.first_entry().filter(|group| group.key().0 < revision)
+        {
+            for change in sorted(group.remove()) {
+                self.push(change);
+            }
+        }
+    }
+
+    fn push(&mut self, change: Change) {
+        if change.revision == self.store.compacted {
+            self.store.changes.tombstone_bytes += change.tombstone_bytes();
+        }
+        self.store.changes.push(change);
+    }
+}
+
+fn sorted(mut changes: Vec<Change>) -> Vec<Change> {
+    changes.sort_unstable_by_key(|change| (change.revision, change.order));
+    changes
 }

@@ -95,9 +95,21 @@ impl Store {
         self.changes.list.len()
     }
 
+    /// Returns the number of versions in memory, including compacted ones that are not yet freed.
+    pub fn version_count(&self) -> usize {
+        self.keys.version_count
+    }
+
+    /// Returns the size of the data and its history: [`total_bytes`](Store::total_bytes), without
+    /// the deletions at the compacted revision. They can still be watched, so only a later revision
+    /// and another compaction can free them.
+    pub fn bytes(&self) -> u64 {
+        self.total_bytes().saturating_sub(self.changes.tombstone_bytes)
+    }
+
     /// Returns an estimate of the store's memory in bytes, in constant time. It includes compacted
     /// versions until they are [freed](Store::free_memory), so it can differ between servers.
-    pub fn bytes(&self) -> u64 {
+    pub fn total_bytes(&self) -> u64 {
         let list_count = self.leases.len() + self.auth.users.len() + self.auth.roles.len();
         let other_bytes = size_of::<Store>()
             + self.changes.list.len() * size_of::<Change>()
@@ -114,12 +126,12 @@ impl Store {
             Bound::Unbounded => Bytes::default(),
         };
         let entries = self.keys.live.iter_from(&first);
-        entries.filter_map(|(key, versions)| Some((key, versions.last().value?)))
+        entries.filter_map(|(key, records)| Some((key, records.versions().last().value?)))
     }
 
     /// Returns the current value of a key.
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
-        self.keys.live.get(&key.into())?.1.last().value
+        self.keys.live.get(&key.into())?.1.versions().last().value
     }
 
     /// Returns a value that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
@@ -167,6 +179,11 @@ impl Store {
     /// Returns a lease's time to live in seconds, or `None` if the lease does not exist.
     pub fn lease_ttl(&self, lease: LeaseId) -> Option<i64> {
         self.leases.get(&lease).map(|lease| lease.ttl_seconds)
+    }
+
+    /// Returns the number of keys attached to a lease; 0 if the lease does not exist.
+    pub fn key_count_of(&self, lease: LeaseId) -> usize {
+        self.leases.get(&lease).map_or(0, |lease| lease.keys.len())
     }
 
     /// Returns the keys attached to a lease, or `None` if the lease does not exist.

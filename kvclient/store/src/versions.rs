@@ -1,48 +1,121 @@
 //! The versions of a key.
+//!
+//! Decision: a deleted key's last version is stored next to its records, not among them. Reason: one
+//! command can delete every key, and must not double the store's memory by doing so.
 
 use crate::Revision;
 use crate::record::{Record, VersionRef};
 use std::collections::VecDeque;
 
-/// The versions of a key, oldest first; never empty.
+/// The encoded versions of a key, oldest first. Only a deleted key can have none.
 #[derive(Clone, Debug)]
-pub(crate) enum Versions {
+pub(crate) enum Records {
+    None,
     One(Record),
     #[allow(clippy::box_collection, reason = "most keys have one version, which takes less space")]
     Many(Box<VecDeque<Record>>),
 }
 
-impl Versions {
-    fn len(&self) -> usize {
-        if let Versions::Many(records) = self { records.len() } else { 1 }
-    }
+/// The last version of a deleted key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deletion {
+    pub(crate) revision: Revision,
+    /// The position within the revision.
+    pub(crate) order: u32,
+}
 
-    #[inline]
-    fn get(&self, index: usize) -> VersionRef<'_> {
+impl Deletion {
+    pub(crate) fn version(self) -> VersionRef<'static> {
+        VersionRef { modified: self.revision, order: self.order, ..VersionRef::default() }
+    }
+}
+
+impl Records {
+    fn len(&self) -> usize {
         match self {
-            Versions::One(record) => record.decode(),
-            Versions::Many(records) => records[index].decode(),
+            Records::None => 0,
+            Records::One(_) => 1,
+            Records::Many(records) => records.len(),
         }
     }
 
-    #[inline]
-    pub(crate) fn last(&self) -> VersionRef<'_> {
-        self.get(self.len() - 1)
+    /// Returns the versions of a key that exists.
+    pub(crate) fn versions(&self) -> Versions<'_> {
+        Versions { records: self, deletion: None }
     }
 
     pub(crate) fn push(&mut self, next: Record) {
         match self {
-            Versions::One(first) => *self = Versions::Many(Box::new([first.clone(), next].into())),
-            Versions::Many(records) => records.push_back(next),
+            Records::None => *self = Records::One(next),
+            Records::One(first) => *self = Records::Many(Box::new([first.clone(), next].into())),
+            Records::Many(records) => records.push_back(next),
         }
     }
 
-    /// Returns the number of versions up to and including this revision.
-    fn count_up_to(&self, revision: Revision) -> usize {
+    /// Removes the oldest record if it is from `until` or earlier, and not visible at or after
+    /// `floor`. Returns its size.
+    pub(crate) fn pop_obsolete(
+        &mut self,
+        deletion: Option<Deletion>,
+        floor: Revision,
+        until: Revision,
+    ) -> Option<u64> {
+        if !(Versions { records: self, deletion }).is_oldest_obsolete(floor, until) {
+            return None;
+        }
         match self {
+            Records::None => None,
+            Records::One(record) => {
+                let bytes = record.bytes();
+                *self = Records::None;
+                Some(bytes)
+            }
+            Records::Many(records) => {
+                let bytes = records.pop_front()?.bytes();
+                if records.len() == 1 {
+                    *self = Records::One(records[0].clone());
+                } else if records.len() < records.capacity() / 4 {
+                    records.shrink_to_fit();
+                }
+                Some(bytes)
+            }
+        }
+    }
+}
+
+/// All versions of a key, oldest first; never empty.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Versions<'a> {
+    pub(crate) records: &'a Records,
+    pub(crate) deletion: Option<Deletion>,
+}
+
+impl<'a> Versions<'a> {
+    fn len(self) -> usize {
+        self.records.len() + usize::from(self.deletion.is_some())
+    }
+
+    #[inline]
+    fn get(self, index: usize) -> VersionRef<'a> {
+        match self.records {
+            Records::One(record) if index == 0 => record.decode(),
+            Records::Many(records) if index < records.len() => records[index].decode(),
+            _ => self.deletion.expect("the key has this version").version(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn last(self) -> VersionRef<'a> {
+        self.get(self.len() - 1)
+    }
+
+    /// Returns the number of versions up to and including this revision.
+    fn count_up_to(self, revision: Revision) -> usize {
+        match self.records {
             _ if self.last().modified <= revision => self.len(),
-            Versions::One(_) => 0,
-            Versions::Many(records) => {
+            Records::None => 0,
+            Records::One(record) => usize::from(record.decode().modified <= revision),
+            Records::Many(records) => {
                 records.partition_point(|record| record.decode().modified <= revision)
             }
         }
@@ -50,17 +123,17 @@ impl Versions {
 
     /// Returns the version of the key at this revision.
     #[inline]
-    pub(crate) fn at(&self, revision: Revision) -> Option<VersionRef<'_>> {
+    pub(crate) fn at(self, revision: Revision) -> Option<VersionRef<'a>> {
         let last = Some(self.last()).filter(|last| last.modified <= revision);
         last.or_else(|| Some(self.get(self.count_up_to(revision).checked_sub(1)?)))
     }
 
     /// Returns the version that one change created.
     pub(crate) fn version_for_change(
-        &self,
+        self,
         revision: Revision,
         order: u32,
-    ) -> Option<VersionRef<'_>> {
+    ) -> Option<VersionRef<'a>> {
         let candidates = self.count_up_to(revision - 1)..self.count_up_to(revision);
         candidates.map(|index| self.get(index)).find(|version| version.order == order)
     }
@@ -68,17 +141,18 @@ impl Versions {
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state
     /// of the key at `floor`, and every later change. Leaves out the first `skip` of them.
     pub(crate) fn visible_versions(
-        &self,
+        self,
         floor: Revision,
         until: Revision,
         skip: usize,
-    ) -> impl ExactSizeIterator<Item = VersionRef<'_>> {
-        (self.count_obsolete(floor) + skip..self.count_up_to(until)).map(|index| self.get(index))
+    ) -> impl ExactSizeIterator<Item = VersionRef<'a>> {
+        let indexes = self.count_obsolete(floor) + skip..self.count_up_to(until);
+        indexes.map(move |index| self.get(index))
     }
 
     /// Returns the number of versions that are not visible at or after `floor`. Every change at
     /// `floor` itself can still be watched, but without the previous value.
-    fn count_obsolete(&self, floor: Revision) -> usize {
+    fn count_obsolete(self, floor: Revision) -> usize {
         let count = self.count_up_to(floor);
         match count.checked_sub(1) {
             Some(last) if self.get(last).modified == floor => self.count_up_to(floor - 1),
@@ -87,28 +161,12 @@ impl Versions {
         }
     }
 
-    /// Removes the versions up to `until` that are not visible at or after `floor`. Returns their
-    /// size, and whether the last version is among them, in which case the key must be removed.
-    pub(crate) fn remove_obsolete(&mut self, floor: Revision, until: Revision) -> (u64, bool) {
-        let mut bytes = 0;
-        loop {
-            // Unlike `count_obsolete`, this does not search a long history.
-            let first = self.get(0);
-            let is_obsolete = first.modified < floor
-                && first.modified <= until
-                && (first.value.is_none() || self.len() > 1 && self.get(1).modified <= floor);
-            match self {
-                _ if !is_obsolete => return (bytes, false),
-                Versions::One(record) => return (bytes + record.bytes(), true),
-                Versions::Many(records) => {
-                    bytes += records.pop_front().map_or(0, |record| record.bytes());
-                    if records.len() == 1 {
-                        *self = Versions::One(records[0].clone());
-                    } else if records.len() < records.capacity() / 4 {
-                        records.shrink_to_fit();
-                    }
-                }
-            }
-        }
+    /// Whether the oldest version is from `until` or earlier, and not visible at or after `floor`.
+    /// Unlike `count_obsolete`, this does not search a long history.
+    pub(crate) fn is_oldest_obsolete(self, floor: Revision, until: Revision) -> bool {
+        let first = self.get(0);
+        first.modified < floor
+            && first.modified <= until
+            && (first.value.is_none() || self.len() > 1 && self.get(1).modified <= floor)
     }
 }

@@ -51,6 +51,84 @@ fn a_long_history_of_one_key_is_copied_and_freed_in_small_steps() {
     assert!(store.bytes() < 1_000, "{} bytes", store.bytes());
 }
 
+fn delete_all(previous: bool) -> Command {
+    Command::Do(Operation::Delete(Delete { keys: Keys::all(), previous }))
+}
+
+/// Returns a store with this many keys, which a lease may hold.
+fn store_with_keys(count: u32, prefix: &str, lease: LeaseId) -> Store {
+    let mut store = Store::default();
+    store.execute(&Command::grant(1, 60)).expect("the lease is new");
+    for key in 0..count {
+        let key = format!("{prefix}{key}").as_str().into();
+        let put = Put { key, value: Some("".into()), lease: Some(lease), previous: false };
+        store.execute(&Command::Do(Operation::Put(put))).expect("the put is valid");
+    }
+    store
+}
+
+#[test]
+fn a_deletion_needs_little_memory_and_after_a_compaction_none_counts() {
+    for (prefix, lease, removal) in
+        [("", 0, delete_all(false)), (&"long".repeat(20), 1, Command::Revoke(1))]
+    {
+        let mut store = store_with_keys(5_000, prefix, lease);
+        let full_size = store.bytes();
+        let revision = store.execute(&removal).expect("the command is valid").revision;
+        assert!(store.bytes() <= full_size + full_size / 2);
+
+        store.execute(&Command::Compact(revision)).expect("the revision is available");
+        while store.free_memory(100) {}
+        for mut store in [copy_via_snapshot(&mut store), store] {
+            assert!(store.bytes() < 1_000 && !store.can_compact_deletions());
+            let (events, _) = store.events(&Keys::all(), revision, 1).expect("it is available");
+            assert_eq!(events.len(), 5_000);
+
+            store.execute(&put("new", b"1")).expect("the put is valid");
+            assert!(store.can_compact_deletions());
+            store.execute(&Command::Compact(revision + 1)).expect("the revision is available");
+            while store.free_memory(100) {}
+            assert!(store.total_bytes() < 2_000 && store.version_count() == 1);
+        }
+    }
+}
+
+#[test]
+fn a_store_that_is_never_idle_does_not_grow_while_it_has_compacted_data() {
+    let mut store = store_with_keys(20_000, "", 0);
+    let revision = store.execute(&delete_all(false)).expect("the deletion is valid").revision;
+    store.execute(&Command::Compact(revision)).expect("the revision is available");
+    let size = store.total_bytes();
+    for key in ["a", "b"] {
+        store.execute(&put(key, &[0; 500_000])).expect("the put is valid");
+        assert!(store.total_bytes() <= size);
+    }
+}
+
+#[test]
+fn the_limit_on_results_changes_only_the_result() {
+    let mut omitted_count = 0;
+    for seed in 0..200 {
+        let rng = &mut fastrand::Rng::with_seed(seed);
+        let (mut unlimited, mut limited) = (Store::default(), Store::default());
+        for _ in 0..100 {
+            let command = crate::random::command(rng, unlimited.revision());
+            let expected = unlimited.execute(&command);
+            let actual = limited.execute_within(&command, rng.usize(..4) * size_of::<Pair>());
+            let omitted = expected.clone().map(|answer| Answer { done: Done::Settled, ..answer });
+            assert!(actual == expected || actual == omitted, "seed {seed}: {command:?}");
+            omitted_count += u32::from(actual != expected);
+        }
+        let history = |store: &Store| store.events(&Keys::all(), store.compacted(), usize::MAX);
+        assert_eq!(history(&limited), history(&unlimited), "seed {seed}");
+    }
+    assert!(omitted_count > 1_000, "{omitted_count} results were omitted");
+
+    let mut store = store_with_keys(3_000, "", 0);
+    let answer = store.execute_within(&delete_all(true), 2_999 * size_of::<Pair>());
+    assert_eq!((answer.map(|answer| answer.done), store.count()), (Ok(Done::Settled), 0));
+}
+
 #[test]
 #[should_panic(expected = "the snapshot does not have the store's keys")]
 fn a_snapshot_that_lacks_a_key_is_not_completed() {

@@ -25,6 +25,7 @@ mod forwarder;
 mod guard;
 mod health;
 mod keys;
+mod large;
 mod listen;
 pub mod metrics;
 mod query;
@@ -58,8 +59,7 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
     /// The bytes that are available for large request bodies.
     large_bodies: std::sync::Arc<tokio::sync::Semaphore>,
-    /// The bytes that are available for large batches of events.
-    large_batches: std::sync::Arc<tokio::sync::Semaphore>,
+    results: large::ResultMemory,
 }
 
 /// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check)

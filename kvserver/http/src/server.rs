@@ -193,9 +193,9 @@ impl HttpServer {
         let node = backend.node.clone();
         let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
         let large_bodies = Arc::new(Semaphore::new(crate::body::LARGE_BODIES_BYTES));
-        let large_batches = Arc::new(Semaphore::new(crate::watch::LARGE_BATCHES_BYTES));
+        let results = crate::large::ResultMemory::new(backend.metrics.memory_quota.get() as usize);
         let limits = self.limits.clone();
-        let app = App { node, backend, limits, imports, large_bodies, large_batches };
+        let app = App { node, backend, limits, imports, large_bodies, results };
         let routes = |checks| {
             if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
         };

@@ -3,14 +3,15 @@
 use crate::App;
 use crate::answer::{ApiError, json};
 use crate::body::collect;
+use crate::large;
 use crate::query::Query;
-use crate::store::{execute, find};
+use crate::store::{execute, find, pair_bytes};
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::services;
-use kv_store::{Command, Done, Keys, LeaseId, Pair, Read, Revision};
+use kv_store::{Answer, Command, Done, Keys, LeaseId, Pair, Read};
 use labrpc::context;
 use serde::Deserialize;
 use serde_json::{Value, json as object};
@@ -26,27 +27,27 @@ fn not_registered_error(name: &str, address: &str) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, services::not_registered_message(name, address))
 }
 
-/// Returns the pairs under these keys, and the revision of the read.
-async fn read_registrations(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiError> {
-    let answer = find(app, Read::of(keys), Consistency::Strong).await?;
+fn into_pairs(answer: Answer) -> Vec<Pair> {
     let Done::Read(read_result) = answer.done else { unreachable!("a read returns pairs") };
-    Ok((answer.revision, read_result.pairs))
+    read_result.pairs
 }
 
 /// Returns the lease attached to a registered address.
 async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
-    let (_, pairs) =
-        read_registrations(app, Keys::One(services::key(name, address).as_str().into())).await?;
+    let key = Keys::One(services::key(name, address).as_str().into());
+    let pairs = into_pairs(find(app, Read::of(key), Consistency::Strong).await?);
     pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
 }
 
 async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
     Query::parse(uri, &[])?;
-    let (revision, pairs) = read_registrations(app, services::keys(name)).await?;
-    let entries = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
-    let entries: Vec<Value> =
-        entries.map(|(name, address)| service_json(&name, &address)).collect();
-    Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": entries })))
+    let read = || find(app, Read::of(services::keys(name)), Consistency::Strong);
+    let (answer, share) = app.results.read(read, pair_bytes).await?;
+
+    let before = format!(r#"{{"revision":{},"services":["#, answer.revision);
+    let entries = into_pairs(answer).into_iter().filter_map(|pair| services::parse_key(&pair.key));
+    let entries = entries.map(|(name, address)| large::to_json(&service_json(&name, &address)));
+    Ok(share.json(large::list(before, entries, "]}\n")))
 }
 
 pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {

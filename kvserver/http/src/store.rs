@@ -2,24 +2,21 @@
 //! [`kv_cluster::json`].
 
 use crate::App;
-use crate::answer::{ApiError, json, set_content_headers};
+use crate::answer::{ApiError, json};
 use crate::body::collect_for_write;
+use crate::large::{Texts, list, to_json};
 use crate::query::Query;
-use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
-use futures::{Stream, stream};
 use kv_cluster::json;
 use kv_cluster::protocol::Consistency;
-use kv_store::{Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Pair, Read};
+use kv_store::{
+    Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Pair, Read, ReadResult,
+};
 use labrpc::context;
 use serde::Deserialize;
 use serde_json::{Value, json as object};
-use std::io;
-
-/// The approximate size of the parts in which pairs and events are sent.
-const CHUNK_BYTES: usize = 64 << 10;
 
 impl From<CommandError> for ApiError {
     fn from(error: CommandError) -> ApiError {
@@ -50,52 +47,58 @@ pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError
     let text = std::str::from_utf8(&body)
         .map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
     let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
-    Ok(stream_answer(execute(&app, Command::Do(Operation::Txn(txn))).await?))
+    let operation = Operation::Txn(txn);
+
+    let run = || execute(&app, Command::Do(operation.clone()));
+    let (answer, share) = if operation.only_reads() {
+        app.results.read(run, pair_bytes).await?
+    } else {
+        // A write cannot be repeated, so it waits for the memory first.
+        let max_pairs = usize::try_from(operation.max_pairs()).unwrap_or(usize::MAX);
+        let share = app.results.reserve(max_pairs.saturating_mul(size_of::<Pair>())).await;
+        (run().await?, share)
+    };
+    Ok(share.json(answer_texts(answer)))
 }
 
-/// Joins texts into chunks, which are encoded only when the client is ready for them.
-pub(crate) fn chunks(
-    mut texts: impl Iterator<Item = String>,
-) -> impl Stream<Item = io::Result<Bytes>> {
-    stream::iter(std::iter::from_fn(move || {
-        let mut chunk = texts.next()?;
-        while chunk.len() < CHUNK_BYTES
-            && let Some(text) = texts.next()
-        {
-            chunk += &text;
-        }
-        Some(Ok(chunk.into()))
-    }))
-}
-
-pub(crate) fn to_json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string(value).expect("responses are always serializable")
-}
-
-/// Returns an answer whose pairs share their values with the store until the client reads them.
-fn stream_answer(mut answer: Answer) -> Response {
-    fn take_pairs(done: &mut Done) -> Vec<Vec<Pair>> {
-        match done {
-            Done::Read(result) => vec![std::mem::take(&mut result.pairs)],
-            Done::Txn(_, all) => all.iter_mut().flat_map(|one| take_pairs(&mut one.done)).collect(),
-            _ => Vec::new(),
-        }
+/// Returns the memory of an answer's pairs, which share their keys and values with the store.
+pub(crate) fn pair_bytes(answer: &Answer) -> usize {
+    match &answer.done {
+        Done::Read(ReadResult { pairs, .. }) | Done::Delete(_, pairs) => size_of_val(&pairs[..]),
+        Done::Txn(_, answers) => answers.iter().map(pair_bytes).sum(),
+        Done::Put(_) | Done::Settled => 0,
     }
-    let mut lists = take_pairs(&mut answer.done).into_iter();
-    // Quotes in keys and values are escaped, so each match is the start of an emptied list.
-    let outline = to_json(&json::answer(&answer)) + "\n";
-    let parts: Vec<_> = outline.split_inclusive(r#""pairs":["#).map(str::to_owned).collect();
-    let mut response = Response::new(outline.into());
-    if lists.len() > 0 {
-        *response.body_mut() = Body::from_stream(chunks(parts.into_iter().flat_map(move |part| {
-            let pairs = lists.next().unwrap_or_default().into_iter().enumerate();
-            let texts =
-                pairs.map(|(index, pair)| ",".repeat(index.min(1)) + &to_json(&json::pair(&pair)));
-            [part].into_iter().chain(texts)
-        })));
+}
+
+/// Encodes an answer on demand, as [`json::answer`] would at once.
+fn answer_texts(answer: Answer) -> Texts {
+    Box::new(nested_texts(answer).chain(["\n".to_owned()]))
+}
+
+fn nested_texts(Answer { revision, done }: Answer) -> Texts {
+    let start = format!(r#"{{"revision":{revision}"#);
+    let encode = |pair: Pair| to_json(&json::pair(&pair));
+    match done {
+        Done::Read(ReadResult { pairs, more, count }) => {
+            let pairs = list(format!(r#"{start},"pairs":["#), pairs.into_iter().map(encode), "]");
+            Box::new(pairs.chain([format!(r#","more":{more},"count":{count}}}"#)]))
+        }
+        Done::Put(Some(pair)) => {
+            list(format!(r#"{start},"previous":["#), [pair].into_iter().map(encode), "]}")
+        }
+        Done::Delete(count, pairs) if !pairs.is_empty() => {
+            let before = format!(r#"{start},"deleted":{count},"previous":["#);
+            list(before, pairs.into_iter().map(encode), "]}")
+        }
+        Done::Txn(succeeded, answers) => {
+            let before = format!(r#"{start},"succeeded":{succeeded},"answers":["#);
+            let answers = answers.into_iter().enumerate().flat_map(|(index, answer)| {
+                [",".repeat(index.min(1))].into_iter().chain(nested_texts(answer))
+            });
+            Box::new([before].into_iter().chain(answers).chain(["]}".to_owned()]))
+        }
+        done => Box::new([to_json(&json::answer(&Answer { revision, done }))].into_iter()),
     }
-    set_content_headers(&mut response, "application/json");
-    response
 }
 
 /// Returns the keys selected by the parameters: a single key, all keys with a prefix, or all keys.
@@ -111,7 +114,9 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
     let limit = Some(query.limit.unwrap_or(1_000).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
-    Ok(stream_answer(find(&app, read, query.consistency).await?))
+    let read = || find(&app, read.clone(), query.consistency);
+    let (answer, share) = app.results.read(read, pair_bytes).await?;
+    Ok(share.json(answer_texts(answer)))
 }
 
 fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {
@@ -139,10 +144,10 @@ pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiErr
 
 pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
-    let leases = app.await_response(app.node.leases(context())).await??;
-    let leases: Vec<Value> =
-        leases.into_iter().map(|(lease, seconds)| lease_json(lease, seconds)).collect();
-    Ok(json(StatusCode::OK, &object!({ "leases": leases })))
+    let read = || async { Ok(app.await_response(app.node.leases(context())).await??) };
+    let (leases, share) = app.results.read(read, |leases| size_of_val(&leases[..])).await?;
+    let leases = leases.into_iter().map(|(lease, seconds)| to_json(&lease_json(lease, seconds)));
+    Ok(share.json(list(r#"{"leases":["#.to_owned(), leases, "]}\n")))
 }
 
 pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
@@ -166,4 +171,23 @@ pub(crate) async fn remaining(app: App, Path(name): Path<String>) -> Result<Resp
 pub(crate) async fn revoke(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let answer = execute(&app, Command::Revoke(parse_lease(&name)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
+}
+
+#[test]
+fn an_answer_is_the_same_whether_it_is_streamed_or_not() {
+    let pair = Pair { key: r#""pairs":["#.into(), value: (&[0xff]).into(), ..Pair::default() };
+    let answer = |done| Answer { revision: 7, done };
+    let mut answers = vec![answer(Done::Put(None)), answer(Done::Put(Some(pair.clone())))];
+    for count in 0..3 {
+        let pairs = vec![pair.clone(); count];
+        answers.push(answer(Done::Delete(5, pairs.clone())));
+        answers.push(answer(Done::Read(ReadResult { pairs, more: count == 1, count: 9 })));
+    }
+    answers.push(answer(Done::Txn(false, Vec::new())));
+    answers.push(answer(Done::Txn(true, answers.clone())));
+
+    for answer in answers {
+        let expected = to_json(&json::answer(&answer)) + "\n";
+        assert_eq!(answer_texts(answer).collect::<String>(), expected);
+    }
 }

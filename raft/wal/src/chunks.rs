@@ -82,10 +82,12 @@ impl ChunkedFile {
     /// Writes the remaining bytes as a chunk.
     fn flush(&mut self) -> io::Result<()> {
         let checksum = crc32fast::hash(&self.buffer);
+        let length = self.buffer.len();
         self.buffer.extend_from_slice(&checksum.to_le_bytes());
-        self.file.write_at(chunk_offset(self.written), &self.buffer)?;
-        self.buffer.clear();
-        Ok(())
+        let result = self.file.write_at(chunk_offset(self.written), &self.buffer);
+        // A `BufWriter` writes again when it is dropped, even after an error.
+        self.buffer.truncate(if result.is_ok() { 0 } else { length });
+        result
     }
 
     pub(crate) fn checksum(&self) -> u32 {

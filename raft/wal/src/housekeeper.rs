@@ -2,8 +2,8 @@
 //! and snapshots, and monitors the disk space.
 //!
 //! Two snapshots are normally retained, together with the log after the older one, so that losing
-//! one snapshot file loses no data. When the disk is nearly full, only the newest snapshot is kept,
-//! provided that it is intact.
+//! one snapshot file loses no data. Before the disk is so full that clients are refused, only the
+//! newest snapshot is kept, provided that it is intact.
 //!
 //! Invariant: failed operations are retried later. The correctness of the log does not depend on
 //! them.
@@ -14,7 +14,7 @@ use crate::Descriptor;
 use crate::files::Folder;
 use crate::pool::Pool;
 use crate::record::KeptSnapshots;
-use crate::snapshots::{PART_SUFFIX, Snapshots};
+use crate::snapshots::{NEW_SUFFIX, PART_SUFFIX, Snapshots};
 use crate::space::SpaceGauge;
 use raft::core::Index;
 use std::cell::Cell;
@@ -117,7 +117,10 @@ impl Housekeeper {
     /// Measures the free disk space.
     pub(crate) fn measure_space(&self) -> io::Result<()> {
         let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
-        let reserve = self.reserve.unwrap_or(2 * self.pool.length() + snapshot);
+        let reserve = match self.reserve {
+            Some(reserve) => reserve,
+            None => 2 * self.pool.length() + snapshot.saturating_sub(self.next_snapshot_bytes()?),
+        };
         // The file system's free space does not reflect a quota.
         let free_bytes =
             if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
@@ -125,12 +128,27 @@ impl Housekeeper {
         Ok(())
     }
 
+    /// Returns the space that the next snapshot has already taken out of the reserve.
+    fn next_snapshot_bytes(&self) -> io::Result<u64> {
+        let newest_index = self.kept.newest.as_ref().map_or(0, |newest| newest.index);
+        let mut bytes = 0;
+        for name in self.folder.names()? {
+            let index = Descriptor::index_in(name.strip_suffix(PART_SUFFIX).unwrap_or(&name));
+            let is_temporary =
+                name.strip_suffix(NEW_SUFFIX).is_some_and(|number| number.parse::<u64>().is_ok());
+            if is_temporary || index.is_some_and(|index| index > newest_index) {
+                // The file may have just been renamed.
+                bytes += self.folder.open(&name).and_then(|file| file.length()).unwrap_or(0);
+            }
+        }
+        Ok(bytes)
+    }
+
     fn delete_obsolete(&self) -> io::Result<()> {
         let Some(newest) = &self.kept.newest else { return Ok(()) };
 
-        let is_space_low = self.space_gauge.space().low;
         // Verify the newest snapshot before it becomes the only copy of the data.
-        let can_drop_older = is_space_low && self.is_intact(newest);
+        let can_drop_older = self.space_gauge.is_short() && self.is_intact(newest);
         let older_snapshot = self.kept.older.as_ref().filter(|_| !can_drop_older);
         let retained_names =
             [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
@@ -151,7 +169,7 @@ impl Housekeeper {
             // Without an older snapshot, the fallback is the whole log from index 1.
             None => 0,
         };
-        self.pool.release(upto, !is_space_low)
+        self.pool.release(upto, !self.space_gauge.space().low)
     }
 
     /// Returns whether a snapshot is readable and undamaged.

@@ -34,6 +34,11 @@ impl SpaceGauge {
         Space { free_bytes, low: free_bytes < self.reserve.load(Ordering::Relaxed) }
     }
 
+    /// Whether less than twice the reserve is free.
+    pub(crate) fn is_short(&self) -> bool {
+        self.free_bytes.load(Ordering::Relaxed) / 2 < self.reserve.load(Ordering::Relaxed)
+    }
+
     /// Returns the number of bytes that must be freed before clients may write again.
     pub(crate) fn shortfall(&self) -> u64 {
         self.reserve.load(Ordering::Relaxed).saturating_sub(self.free_bytes.load(Ordering::Relaxed))

@@ -272,6 +272,12 @@ impl Wal {
     pub fn space(&self) -> Space {
         self.inner.space_gauge.space()
     }
+
+    /// Whether the free space is approaching the reserve. The log then keeps only one snapshot, and
+    /// the server should take snapshots more often.
+    pub fn is_space_short(&self) -> bool {
+        self.inner.space_gauge.is_short()
+    }
 }
 
 impl Store for Wal {

@@ -6,8 +6,8 @@
 //! several times.
 
 use crate::access::audit;
-use crate::access::session::Session;
-use crate::replication::pacer::STEP;
+use crate::access::session::{Session, has_ranges};
+use crate::replication::pacer::{LARGE_RESULT, STEP};
 use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
@@ -17,7 +17,9 @@ use kv_cluster::protocol::{
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
 use kv_store::auth::{Access, AuthError, Caller};
-use kv_store::{Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requirement, Revision};
+use kv_store::{
+    Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requirement, Revision, Store,
+};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use labrpc::LocalBoxFuture;
@@ -244,8 +246,9 @@ impl NodeRpc for Session {
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
-        let only_reads = matches!(&command, Command::Do(operation) if operation.only_reads());
-        let permit = if only_reads { self.ranges.acquire().await.ok() } else { None };
+        let has_ranges = matches!(&command, Command::Do(operation) | Command::DoOverlapping(operation)
+            if has_ranges(operation));
+        let permit = if has_ranges { self.ranges.acquire().await.ok() } else { None };
         let caller = match (self.authorize_write(Requirement::Command(&command)).await, &command) {
             (_, Command::Auth(_)) => {
                 return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
@@ -315,12 +318,16 @@ impl NodeRpc for Session {
     }
 
     async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
+        let (store, mut permit) = (self.node.router.store()?, None);
+        let is_large = store.with_store(Store::lease_count) >= LARGE_RESULT;
+        store.replica.pacer.collect(is_large, &mut permit).await;
+
         let leases =
             self.guard_read(Requirement::Login, Box::pin(self.node().leases(context))).await?;
         for batch in leases.chunks(STEP) {
             let ids: Vec<LeaseId> = batch.iter().map(|(id, _)| *id).collect();
             self.authorize(Requirement::Leases(Access::Read, &ids)).await?;
-            self.node.router.store()?.replica.pacer.turn().await;
+            store.replica.pacer.turn().await;
         }
         Ok(leases)
     }

@@ -14,7 +14,7 @@ use kv_cluster::protocol::{ClientIdLease, NodeError};
 use kv_cluster::tls::PeerCertificate;
 use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::{Auth, AuthError, Caller};
-use kv_store::{Requirement, Store};
+use kv_store::{MAX_OPERATIONS, Operation, Requirement, Store};
 use kvclient::protocol::Op;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -24,6 +24,11 @@ use tokio::sync::Semaphore;
 
 /// The maximum number of ranges and read-only transactions in progress on one connection.
 pub(crate) const MAX_RANGES: usize = 64;
+
+/// Whether an operation counts towards [`MAX_RANGES`].
+pub(crate) fn has_ranges(operation: &Operation) -> bool {
+    operation.only_reads() || operation.max_pairs() > MAX_OPERATIONS as u64
+}
 
 /// The server, restricted to what one client may do. Clones share the same session.
 #[derive(Clone)]

@@ -112,6 +112,9 @@ impl Health {
             Check { harmless: true, ..check(Check::MEMORY, memory_problem) },
         ];
 
+        if let Some(problem) = engine.capacity.member_problem(engine.data_bytes()) {
+            checks.push(Check { harmless: true, ..check("quota", Some(problem)) });
+        }
         checks.extend(self.check_certificate());
         if self.issuer.is_rotating() && self.peers.raft.state().role == Role::Leader {
             let problem = "the CA is being replaced, and the old one is still trusted. Give all \
@@ -174,28 +177,6 @@ impl Health {
                     tracing::warn!("follower {follower} has stopped responding. Check its log");
                 }
             }
-        }
-    }
-
-    /// Makes the leader refuse writes while another server, which must store them too, has reached
-    /// its quota.
-    pub(crate) async fn watch_quotas(self: Rc<Self>) {
-        let engine = &self.router.engine;
-        let capacity = &engine.capacity;
-        loop {
-            let commit_index = engine.raft().state().commit_index;
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let bytes = engine.data_bytes();
-            let is_asking = engine.raft().get_state().1 && bytes > 0;
-            let alarms =
-                if is_asking { self.peers.alarms(&[Check::MEMORY]).await } else { Vec::new() };
-            // A lagging server may still have data that has been deleted.
-            let progress = engine.raft().heard();
-            let is_current =
-                |server| progress.get(server).is_some_and(|peer| peer.matched >= commit_index);
-            // Remembering a size lets writes resume as soon as the data shrinks.
-            let quota = capacity.peer_quota.get().unwrap_or(bytes.max(engine.data_bytes()));
-            capacity.peer_quota.set(alarms.iter().any(is_current).then_some(quota));
         }
     }
 

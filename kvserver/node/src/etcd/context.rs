@@ -39,7 +39,14 @@ impl Session {
         let is_full =
             health.checks().iter().any(|check| CHECKS.iter().any(|name| check.fails(name)));
         let this_server = is_full.then_some(self.node.settings.me);
-        this_server.into_iter().chain(health.peers.alarms(&CHECKS).await).collect()
+        let mut servers = Vec::from_iter(this_server);
+        servers.extend(health.peers.alarms(&CHECKS).await);
+
+        // A member that is down cannot report its own alarm.
+        let engine = &self.node.router.engine;
+        let full_member = engine.capacity.full_member(engine.data_bytes()).map(|it| it.server);
+        servers.extend(full_member.filter(|member| !servers.contains(member)));
+        servers
     }
 
     /// Returns the known etcd client URLs of all servers.

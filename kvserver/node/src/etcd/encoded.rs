@@ -14,6 +14,7 @@ use kv_store::{Answer, Done, Event, Pair, ReadResult};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint, int64};
 use serde::Serialize;
+use std::borrow::Cow;
 use std::mem::take;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -227,6 +228,16 @@ async fn unless_stalled<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> R
     result.ok_or_else(|| Status::new(Code::Unavailable, message))
 }
 
+/// An item of the list that ends a response.
+pub(crate) trait ListItem {
+    /// The number and the name of the list's field.
+    const FIELD: (u8, &str);
+
+    fn protobuf(&self) -> Cow<'_, [u8]>;
+
+    fn json(&self) -> impl Serialize;
+}
+
 /// Writes responses to a caller.
 pub(crate) struct Output<'a, R> {
     ctx: &'a ServerContext,
@@ -299,6 +310,36 @@ impl<'a, R: ResponseStream> Output<'a, R> {
             (bytes, None) => bytes.into(),
         };
         self.responses.send_bytes(bytes).await
+    }
+
+    /// Sends a response that ends with a list.
+    pub(crate) async fn list<T: ListItem>(
+        mut self,
+        head: &(impl Message + Serialize),
+        items: Vec<T>,
+    ) -> Result<(), Status> {
+        let _unsent = self.ctx.replica()?.pacer.unsent::<T>(items.len());
+        let (field, name) = T::FIELD;
+        let length: usize = items.iter().map(|item| field_length(item.protobuf().len())).sum();
+        self.start_message(head.encoded_len() + length)?;
+        open(R::IS_JSON, head, &mut self.buffer);
+
+        for (index, item) in items.iter().enumerate() {
+            self.make_room().await?;
+            if R::IS_JSON {
+                let separator = if index == 0 { &format!(r#","{name}":["#) } else { "," };
+                self.buffer.extend(separator.bytes());
+                write_json(&item.json(), &mut self.buffer);
+            } else {
+                let bytes = item.protobuf();
+                start_field(field, bytes.len(), &mut self.buffer);
+                self.buffer.extend_from_slice(&bytes);
+            }
+        }
+        if R::IS_JSON {
+            self.buffer.extend(if items.is_empty() { "}" } else { "]}" }.bytes());
+        }
+        self.flush().await
     }
 
     /// Writes a small response as protobuf for each of these watches, but encodes it only once.

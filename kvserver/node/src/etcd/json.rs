@@ -48,7 +48,7 @@ pub(crate) mod base64 {
     const LENIENT_BASE64: GeneralPurposeConfig =
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 
-    pub(super) fn encode(bytes: &[u8]) -> String {
+    pub(crate) fn encode(bytes: &[u8]) -> String {
         ::base64::engine::general_purpose::STANDARD.encode(bytes)
     }
 

@@ -1,5 +1,6 @@
 //! Reads, writes and transactions.
 
+use crate::access::session::has_ranges;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{ToOperation, pair, read};
 use crate::etcd::encoded::Output;
@@ -67,7 +68,8 @@ impl ServerContext {
         delete: &DeleteRangeRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        self.respond(false, pin!(self.perform(delete.operation()?)), responses).await
+        let operation = delete.operation()?;
+        self.respond(has_ranges(&operation), pin!(self.perform(operation)), responses).await
     }
 
     pub(crate) async fn transact(
@@ -79,7 +81,7 @@ impl ServerContext {
         if operation.only_reads() && is_serializable(txn) {
             return self.respond(true, Box::pin(self.read_locally(operation)), responses).await;
         }
-        self.respond(operation.only_reads(), pin!(self.perform(operation)), responses).await
+        self.respond(has_ranges(&operation), pin!(self.perform(operation)), responses).await
     }
 
     async fn read_locally(&self, operation: Operation) -> Result<Answer, Status> {

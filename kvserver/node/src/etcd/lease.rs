@@ -3,20 +3,26 @@
 #![allow(non_snake_case, reason = "field names follow the protocol")]
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::encoded::{ListItem, Output};
+use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable};
+use crate::etcd::json::base64;
 use crate::etcd::messages::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use crate::etcd::status::{Code, Status};
+use crate::replication::pacer::LARGE_RESULT;
 use crate::secrets::random_bytes;
-use bytes::Bytes;
 use futures::FutureExt;
 use kv_cluster::protocol::{NodeError, NodeRpc};
 use kv_store::auth::Access;
 use kv_store::{Command, CommandError, LeaseId, Requirement};
 use labrpc::context;
+use prost::Message;
+use serde::Serialize;
+use std::borrow::Cow;
+use std::pin::pin;
 
 /// The minimum time to live, matching etcd's default.
 const MIN_TTL_SECONDS: i64 = 2;
@@ -71,39 +77,74 @@ impl ServerContext {
     pub(crate) async fn time_to_live(
         &self,
         request: &LeaseTimeToLiveRequest,
-    ) -> Result<LeaseTimeToLiveResponse, Status> {
-        let remaining = self.session.clone().remaining(context(), request.ID).await?;
-        let (TTL, grantedTTL) = remaining.unwrap_or((-1, 0));
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let read = pin!(async {
+            let remaining = self.session.clone().remaining(context(), request.ID).await?;
+            let has_keys = request.keys && remaining.is_some();
+            let keys = if has_keys { self.attached_keys(request.ID).await? } else { Vec::new() };
+            Ok((remaining.unwrap_or((-1, 0)), keys))
+        });
+        let ((TTL, grantedTTL), keys) = run_cancellable(responses, read).await?;
 
-        let keys = if request.keys && remaining.is_some() {
-            // This server may lag behind the leader.
-            self.catch_up().await?;
-            self.authorize(Requirement::Leases(Access::Read, &[request.ID])).await?;
-            let attached_keys = |store: &kv_store::Store| {
-                let keys = store.keys_of(request.ID).into_iter().flatten();
-                keys.map(|key| Bytes::from_owner(key.clone())).collect()
-            };
-            self.with_store(attached_keys)?
-        } else {
-            Vec::new()
-        };
+        let (header, ID) = (self.current_header(), request.ID);
+        let head = LeaseTimeToLiveResponse { header, ID, TTL, grantedTTL, keys: Vec::new() };
+        Output::new(self, responses).list(&head, keys).await
+    }
 
-        Ok(LeaseTimeToLiveResponse {
-            header: self.current_header(),
-            ID: request.ID,
-            TTL,
-            grantedTTL,
-            keys,
-        })
+    async fn attached_keys(&self, lease: LeaseId) -> Result<Vec<AttachedKey>, Status> {
+        // This server may lag behind the leader.
+        self.catch_up().await?;
+        let server = self.session.node.router.store()?;
+        let count = || server.with_store(|store| store.key_count_of(lease));
+        let mut permit = None;
+        server.replica.pacer.collect(count() >= LARGE_RESULT, &mut permit).await;
+
+        self.authorize(Requirement::Leases(Access::Read, &[lease])).await?;
+        server.check_result_size(count() * size_of::<AttachedKey>())?;
+        let mut keys = Vec::with_capacity(count());
+        server.with_store(|store| {
+            keys.extend(store.keys_of(lease).into_iter().flatten().cloned().map(AttachedKey));
+        });
+        Ok(keys)
     }
 
     pub(crate) async fn leases(
         &self,
         _: &LeaseLeasesRequest,
-    ) -> Result<LeaseLeasesResponse, Status> {
-        let leases = self.session.clone().leases(context()).await?;
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let read = pin!(async { Ok(self.session.clone().leases(context()).await?) });
+        let leases = run_cancellable(responses, read).await?;
         let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
-        Ok(LeaseLeasesResponse { header: self.current_header(), leases })
+        let head = LeaseLeasesResponse { header: self.current_header(), leases: Vec::new() };
+        Output::new(self, responses).list(&head, leases).await
+    }
+}
+
+struct AttachedKey(kv_store::Bytes);
+
+impl ListItem for AttachedKey {
+    const FIELD: (u8, &str) = (5, "keys");
+
+    fn protobuf(&self) -> Cow<'_, [u8]> {
+        Cow::Borrowed(&self.0)
+    }
+
+    fn json(&self) -> impl Serialize {
+        base64::encode(&self.0)
+    }
+}
+
+impl ListItem for LeaseStatus {
+    const FIELD: (u8, &str) = (2, "leases");
+
+    fn protobuf(&self) -> Cow<'_, [u8]> {
+        self.encode_to_vec().into()
+    }
+
+    fn json(&self) -> impl Serialize {
+        self
     }
 }
 

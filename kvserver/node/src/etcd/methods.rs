@@ -265,8 +265,12 @@ async fn dispatch_others(
         ("etcdserverpb.Lease", "LeaseKeepAlive") => {
             lease::keep_alive(ctx, requests, responses).await
         }
-        ("etcdserverpb.Lease", "LeaseTimeToLive") => call!(unary, time_to_live),
-        ("etcdserverpb.Lease", "LeaseLeases") => call!(unary, leases),
+        ("etcdserverpb.Lease", "LeaseTimeToLive") => {
+            ctx.time_to_live(&requests.single_message().await?, responses).await
+        }
+        ("etcdserverpb.Lease", "LeaseLeases") => {
+            ctx.leases(&requests.single_message().await?, responses).await
+        }
         ("v3lockpb.Lock", "Lock") => call!(unary, lock),
         ("v3lockpb.Lock", "Unlock") => call!(unary, unlock),
         ("v3electionpb.Election", "Campaign") => call!(unary, campaign),

@@ -25,8 +25,9 @@ use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::etcd::status::Status;
 use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, Pacer, STEP, Unsent};
-use crate::replication::{Replica, Watcher};
+use crate::replication::{Replica, WatchError, Watcher};
 use crate::requests::node_machine::NodeMachine;
+use crate::requests::results::too_many_events;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{Counted, EtcdMetrics};
@@ -414,7 +415,7 @@ impl RunningGroup {
                     match self.forward(&mut watcher, &replica).await {
                         Ok(true) => {}
                         Ok(false) => continue,
-                        Err(error) => return self.end(&error).await,
+                        Err(error) => return self.end(error).await,
                     }
                     if self.create.progress_notify {
                         idle_until = Instant::now() + PROGRESS_INTERVAL;
@@ -453,7 +454,7 @@ impl RunningGroup {
         &self,
         watcher: &mut Watcher,
         replica: &Replica<NodeMachine>,
-    ) -> Result<bool, CommandError> {
+    ) -> Result<bool, WatchError> {
         let _behind = Counted::new(&metrics(&self.ctx).slow_watchers, self.ids.borrow().len());
         let room = self.room.clone().acquire_many_owned(BATCH_BYTES as u32).await;
         let mut room = room.expect("the semaphore is never closed");
@@ -482,12 +483,17 @@ impl RunningGroup {
         Ok(true)
     }
 
-    async fn end(&self, error: &CommandError) {
-        let compact_revision =
-            if let CommandError::Compacted(oldest) = error { *oldest } else { 0 };
+    async fn end(&self, error: WatchError) {
+        let compact_revision = match error {
+            WatchError::Store(CommandError::Compacted(oldest)) => oldest,
+            // This makes etcd's clients read the keys again.
+            WatchError::TooLarge(revision) => revision + 1,
+            WatchError::Store(_) => 0,
+        };
         let cancel_reason = match error {
-            CommandError::Auth(error) => denial_reason(*error),
-            error => Status::from(error.clone()).text.into_owned(),
+            WatchError::Store(CommandError::Auth(error)) => denial_reason(error),
+            WatchError::Store(error) => Status::from(error).text.into_owned(),
+            WatchError::TooLarge(revision) => too_many_events(revision),
         };
 
         let header = self.ctx.current_header();

@@ -21,6 +21,7 @@ use crate::peers::control::ControlRpc;
 use crate::peers::disk_history::DiskHistory;
 use crate::peers::disks::Disks;
 use crate::peers::peer_rpc::{PeerRpc, PeerService};
+use crate::peers::profiles::{Profile, Profiles};
 use crate::peers::roster::Roster;
 use crate::replication::{ReplicaRpc, StoreMachine, StoreRpc};
 use crate::requests::capacity::Capacity;
@@ -71,7 +72,7 @@ pub(super) fn assemble(
 
     let fileless_snapshot =
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
-    let next_snapshot = NextSnapshot(Rc::new(RefCell::new(snapshot)));
+    let next_snapshot = NextSnapshot::new(wal.snapshots(), snapshot);
     let capacity = Rc::new(Capacity::new(&settings, wal.clone(), meter.metrics.clone()));
     let backend = start_backend(&caller, host.clone(), store, next_snapshot.clone(), &capacity)?;
     let engine = Engine { backend, meter, wal, capacity };
@@ -169,7 +170,15 @@ fn open_admission(
         roster.report(last_index, address_book.new_servers.clone());
     }
 
-    Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster))
+    let profile = Profile {
+        start: wal.incarnation(),
+        memory_quota: settings.memory_quota,
+        command_kinds: kv_store::Command::KINDS,
+    };
+    let profiles = Profiles::open(&address_book.dir, settings.me, profile)
+        .map_err(failed_to("read the data directory"))?;
+
+    Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster, profiles))
 }
 
 /// Starts Raft with this cluster's service.
@@ -202,6 +211,7 @@ fn start_backend(
                 meter,
                 next_snapshot,
                 recorder,
+                max_result_bytes: capacity.max_result_bytes,
                 traces_requests: settings.trace.is_some(),
             };
 
@@ -290,6 +300,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
         host.spawn(Box::pin(members.clone().replace_absent_members(size)));
     }
     host.spawn(Box::pin(router.clone().free_memory()));
+    host.spawn(Box::pin(router.clone().compact_deletions()));
     if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
         host.spawn(Box::pin(router.clone().enforce_retention(settings.clone())));
     }
@@ -304,7 +315,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
 
     host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
     host.spawn(Box::pin(members.clone().watch_space()));
-    host.spawn(Box::pin(health.clone().watch_quotas()));
+    host.spawn(Box::pin(router.clone().watch_quotas()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));
     host.spawn(Box::pin(health.clone().log_followers()));

@@ -21,7 +21,7 @@ use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
 use crate::storage::origin;
 use kv_store::Revision;
-use raft::core::reserved::split_snapshot;
+use raft::core::reserved::{members_in, split_snapshot};
 use raft::core::{Hard, Index, Membership, Server, Term, Write};
 use raft::storage::Store;
 use raft_wal::Wal;
@@ -64,20 +64,19 @@ impl DataDir {
     /// Fails in the same cases.
     pub async fn recover(&self, settings: &Settings) -> Result<RecoveryReport, StartError> {
         let (mut wal, (initial_members, service)) = open(self, settings)?;
-        let saved = wal.load();
+        let (saved, entries) = wal.load_lazily();
         let commit_index = wal.committed_at_open();
-        let snapshots = wal.snapshots();
-        let last_index = saved.log.last_index();
+        let last_index = wal.last_index();
 
-        let mut machine = rebuild_machine(&saved, last_index, &snapshots)
+        let mut machine = rebuild_machine(&saved, saved.log.base().0, &wal.snapshots())
             .map_err(failed_to("read the snapshot"))?;
+        let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
+        let read = entries.read(|index, entry| {
+            members = entry.command.as_deref().and_then(members_in).or(members.take());
+            machine.replay(index, &entry);
+        });
+        read.map_err(std::io::Error::other).map_err(failed_to("read the log"))?;
 
-        let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-        let members = saved
-            .log
-            .members_at(last_index)
-            .map(|(_, members)| members.clone())
-            .or(snapshot_members);
         let previous_voters = members
             .unwrap_or_else(|| Membership::of(initial_members))
             .voters()

@@ -194,7 +194,7 @@ impl Acceptor {
         let missing_disk_error =
             || PeerRefusal::from("a server's handshake must include its disk identity".to_owned());
         let identity = hello.card.as_ref().ok_or_else(missing_disk_error)?;
-        self.admission.admit(server, identity, decode(extension).ok().as_ref(), None).await
+        self.admission.admit(server, identity, extension, None).await
     }
 
     /// Handles one connection until it ends.
@@ -350,7 +350,7 @@ impl Acceptor {
         }
 
         let answer = Ok(self.welcome());
-        let extension = self.admission.encoded_history();
+        let extension = self.admission.extension_for(hello.from);
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
         hello.from.server().and_then(|server| self.last_refusals.borrow_mut().remove(&server));
 

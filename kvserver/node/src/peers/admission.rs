@@ -16,6 +16,7 @@ use crate::peers::disk_history::{
     DiskHistory, DiskIdentity, KnownServer, PeerRefusal, ProbeResult, RefusalAction,
 };
 use crate::peers::disks::Disks;
+use crate::peers::profiles::{Profile, Profiles};
 use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
 use futures::future::join_all;
@@ -69,6 +70,7 @@ pub(crate) struct Admission {
     /// Set when Raft starts.
     pub(crate) raft: OnceCell<Raft>,
     pub(crate) roster: Roster,
+    pub(crate) profiles: Profiles,
     /// The servers whose IDs were unused when this one met them, and that are not voters yet. They
     /// may ask to join.
     pub(super) applicants: RefCell<BTreeMap<Server, Applicant>>,
@@ -81,6 +83,7 @@ impl Admission {
         address_book: Rc<AddressBook>,
         tls: Option<Tls>,
         roster: Roster,
+        profiles: Profiles,
     ) -> Rc<Admission> {
         Rc::new(Admission {
             disks,
@@ -88,6 +91,7 @@ impl Admission {
             tls,
             raft: OnceCell::new(),
             roster,
+            profiles,
             applicants: RefCell::default(),
             probes: RefCell::default(),
         })
@@ -110,31 +114,43 @@ impl Admission {
         self.disks.compare(server, identity, history).map(drop)
     }
 
-    /// Checks another server and records its incarnation. `address` is the address that this server
-    /// dialled, or `None` for an incoming connection.
+    /// Checks another server, and records its incarnation and the extension of its handshake.
+    /// `address` is the address that this server dialled, or `None` for an incoming connection.
     pub(crate) async fn admit(
         self: &Rc<Self>,
         server: Server,
         identity: &ServerIdentity,
-        history: Option<&DiskHistory>,
+        extension: &[u8],
         address: Option<&str>,
     ) -> Result<(), PeerRefusal> {
-        self.check(server, identity, history, address, PROBE_TIMEOUT).await?;
-        if history.is_some_and(|history| !history.is_participating) {
+        let history: Option<DiskHistory> = decode(extension).ok();
+        self.check(server, identity, history.as_ref(), address, PROBE_TIMEOUT).await?;
+        if history.as_ref().is_some_and(|history| !history.is_participating) {
             return Ok(());
         }
-        self.disks.accept(server, identity.into(), address)
+        self.disks.accept(server, identity.into(), address)?;
+
+        let profiles = match decode::<(DiskHistory, _)>(extension) {
+            Ok((_, profiles)) => profiles,
+            Err(_) => {
+                [(server, Profile::of_earlier_version(identity.start, history.is_some()))].into()
+            }
+        };
+        self.profiles.merge(server, profiles);
+        Ok(())
     }
 
-    /// Returns this server's handshake extension: its encoded disk history.
-    pub(crate) fn encoded_history(&self) -> Vec<u8> {
-        encode(&DiskHistory {
-            is_participating: !matches!(
-                self.address_book.stage(),
-                Stage::Checking | Stage::Excluded
-            ),
-            ..self.disks.history.clone()
-        })
+    /// Returns this server's part of a handshake that `caller` starts: its disk's history, and among
+    /// servers also the members' profiles. Earlier versions ignore what they do not know.
+    pub(crate) fn extension_for(&self, caller: Node) -> Vec<u8> {
+        let is_participating =
+            !matches!(self.address_book.stage(), Stage::Checking | Stage::Excluded);
+        let history = DiskHistory { is_participating, ..self.disks.history.clone() };
+        if caller.server().is_none() {
+            return encode(&history);
+        }
+        let members = self.raft.get().map(|raft| raft.members().all()).unwrap_or_default();
+        encode(&(history, self.profiles.of_members(&members)))
     }
 
     /// Records what a follower has acknowledged to this leader. This is valid only if the follower
@@ -158,7 +174,7 @@ impl Admission {
         let (stream, reply, certificate) = handshake::call_with_certificate(
             socket,
             hello,
-            &self.encoded_history(),
+            &self.extension_for(hello.from),
             self.tls.as_ref(),
         )
         .await?;
@@ -178,13 +194,12 @@ impl Admission {
             to_denial(refusal)
         })?;
 
-        let history = decode(&reply.extension).ok();
         if let Some(certificate) = &certificate {
             // A restored cluster may reach a listed server before that one asks to join.
             self.accept_applicant(welcome.server, certificate);
         }
         let result =
-            self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
+            self.admit(welcome.server, &welcome.card, &reply.extension, Some(address)).await;
         result.map_err(to_denial)?;
 
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };

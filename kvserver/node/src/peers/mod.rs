@@ -12,6 +12,7 @@ pub(crate) mod disks;
 mod durability_reports;
 mod gossip;
 pub(crate) mod peer_rpc;
+pub(crate) mod profiles;
 mod returning;
 pub(crate) mod revocable;
 pub(crate) mod rights;

@@ -13,6 +13,11 @@ pub trait Machine: 'static {
     /// Executes the command of this entry.
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer;
 
+    /// Executes the command of an entry whose response no client of this process is waiting for.
+    fn apply(&mut self, entry: LogEntry<'_>, command: &[u8]) {
+        self.execute(entry, command);
+    }
+
     /// Called for an entry that must not be executed: a duplicate of an earlier request, or an
     /// entry without a request.
     fn skip(&mut self, _: LogEntry<'_>) {}
@@ -49,6 +54,8 @@ pub struct LogEntry<'a> {
 pub(crate) enum Execution<A> {
     /// It was executed, with this response.
     Executed(A),
+    /// It was executed, and nobody needs its response.
+    Applied,
     /// It is a duplicate of a request that was executed earlier.
     Duplicate,
     /// It comes from an earlier run of its server, so no client is waiting for it.
@@ -58,13 +65,14 @@ pub(crate) enum Execution<A> {
 impl<M: Machine> Log<M> {
     /// Executes an entry that no client of this process is waiting for.
     pub fn replay(&mut self, entry: LogEntry<'_>) {
-        self.execute(entry);
+        self.execute(entry, |_| false);
     }
 
     /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
     pub(crate) fn execute(
         &mut self,
         entry: LogEntry<'_>,
+        is_awaited: impl FnOnce(&RequestId) -> bool,
     ) -> Option<(RequestId, Execution<M::Answer>)> {
         self.applied = (entry.index, entry.term);
         let Some((id, command)) = decode_entry(entry.bytes) else {
@@ -73,7 +81,11 @@ impl<M: Machine> Log<M> {
         };
 
         if self.executed.record_if_new(&id) {
-            return Some((id, Execution::Executed(self.machine.execute(entry, command))));
+            if is_awaited(&id) {
+                return Some((id, Execution::Executed(self.machine.execute(entry, command))));
+            }
+            self.machine.apply(entry, command);
+            return Some((id, Execution::Applied));
         }
 
         self.machine.skip(entry);

@@ -36,6 +36,9 @@ pub use rpc::{
     NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE,
 };
 pub(crate) use sessions::required_access;
+pub(crate) use snapshot::load_within;
 pub use snapshot::{Part, SnapshotParts, is_store_snapshot, load, save};
+pub(crate) use store_machine::NO_RESULTS;
 pub use store_machine::{Entry, EntryResult, StoreMachine};
+pub(crate) use watcher::WatchError;
 pub use watcher::Watcher;

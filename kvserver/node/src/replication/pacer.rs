@@ -19,7 +19,8 @@ const TURNS_PER_ROUND: usize = 8;
 pub(crate) const LARGE_RESULT: usize = 4_096;
 /// The maximum number of large results that are collected at a time.
 const MAX_COLLECTORS: usize = 2;
-/// No large result is collected while the results that wait for their clients take this much.
+/// No large result is collected while the results that wait for their clients take this much, or
+/// as much as one result may.
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 
 pub(crate) struct Pacer {
@@ -27,6 +28,7 @@ pub(crate) struct Pacer {
     turns: mpsc::UnboundedSender<oneshot::Sender<()>>,
     collectors: Semaphore,
     unsent_bytes: Rc<Cell<usize>>,
+    max_result_bytes: Cell<usize>,
 }
 
 /// Counts a result as unsent until it is dropped.
@@ -52,7 +54,21 @@ impl Pacer {
             }
         }));
         let collectors = Semaphore::new(MAX_COLLECTORS);
-        Pacer { host, turns, collectors, unsent_bytes: Rc::default() }
+        let max_result_bytes = Cell::new(usize::MAX);
+        Pacer { host, turns, collectors, unsent_bytes: Rc::default(), max_result_bytes }
+    }
+
+    /// Returns the limit for the pairs or events of one result.
+    pub(crate) fn max_result_bytes(&self) -> usize {
+        self.max_result_bytes.get()
+    }
+
+    pub(crate) fn set_max_result_bytes(&self, bytes: usize) {
+        self.max_result_bytes.set(bytes);
+    }
+
+    fn max_unsent_bytes(&self) -> usize {
+        self.max_result_bytes().min(MAX_UNSENT_BYTES)
     }
 
     /// Waits until the caller may take its next step.
@@ -81,12 +97,12 @@ impl Pacer {
 
     /// Accounts for a result of `count` items. A single result never uses up the whole limit.
     pub(crate) fn unsent<T>(&self, count: usize) -> Unsent {
-        let bytes = (count * size_of::<T>()).min(MAX_UNSENT_BYTES / 2);
+        let bytes = (count * size_of::<T>()).min(self.max_unsent_bytes() / 2);
         self.unsent_bytes.set(self.unsent_bytes.get() + bytes);
         Unsent(self.unsent_bytes.clone(), bytes)
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.unsent_bytes.get() >= MAX_UNSENT_BYTES
+        self.unsent_bytes.get() >= self.max_unsent_bytes()
     }
 }

@@ -132,13 +132,14 @@ impl<M: Machine> State<M> {
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
-                let Some((id, execution)) =
-                    self.log.execute(LogEntry { index, term, bytes: &command })
-                else {
-                    return;
-                };
                 // Only requests from this run of this server have a waiter here.
-                if (id.server, id.start) != (me.0, self.incarnation) {
+                let run = (me.0, self.incarnation);
+                let is_awaited = |id: &RequestId| {
+                    (id.server, id.start) == run && self.waiters.contains_key(&id.number)
+                };
+                let entry = LogEntry { index, term, bytes: &command };
+                let Some((id, execution)) = self.log.execute(entry, is_awaited) else { return };
+                if (id.server, id.start) != run {
                     return;
                 }
 
@@ -146,7 +147,7 @@ impl<M: Machine> State<M> {
                     Execution::Executed(answer) => {
                         self.complete(id.number, Outcome::Answer(answer))
                     }
-                    Execution::Duplicate => {}
+                    Execution::Applied | Execution::Duplicate => {}
                     Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
                 }
             }

@@ -5,9 +5,13 @@
 //! size.
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
-use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
+use crate::replication::{
+    ExecutedRequests, Log, LogEntry, Machine, NO_RESULTS, StoreMachine, lab_request,
+};
 use kv_store::auth::{Auth, Secret};
-use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
+use kv_store::{
+    Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, Store, StoreBuilder, Version,
+};
 use labrpc::encode;
 use postcard::experimental::serialized_size;
 use raft::core::Snap;
@@ -29,7 +33,33 @@ pub fn is_store_snapshot(first_bytes: &[u8]) -> bool {
 }
 
 /// A part of a snapshot. It may be empty.
-pub struct Part(Option<Content>);
+pub struct Part(Unencoded);
+
+enum Unencoded {
+    Nothing,
+    Content(Box<Content>),
+    /// The start of a [`Content::Keys`] with a single key, whose versions follow in other parts.
+    LongHistory(LongHistory),
+    Versions(Vec<Version>),
+}
+
+impl From<Content> for Part {
+    fn from(content: Content) -> Part {
+        Part(Unencoded::Content(Box::new(content)))
+    }
+}
+
+/// A key with too many versions to collect at once. The format needs their size first, so they are
+/// read twice.
+#[derive(Clone)]
+struct LongHistory {
+    key: Bytes,
+    /// The number of versions measured so far, and their encoded size.
+    count: usize,
+    bytes: usize,
+    /// The number of versions written so far; `None` while they are being measured.
+    written: Option<usize>,
+}
 
 /// Invariant: the encoding never changes, because it is persisted in files. New variants are added
 /// at the end.
@@ -54,18 +84,20 @@ pub struct SnapshotParts {
     first_part: Option<Part>,
     user_sessions: BTreeMap<String, Sessions>,
     snapshot: Snapshot,
+    long_history: Option<LongHistory>,
 }
 
 impl SnapshotParts {
     /// Starts a snapshot of the machine's current state.
     pub fn begin<M: AsMut<StoreMachine>>(log: &mut Log<M>) -> SnapshotParts {
         let StoreMachine { store, sessions, user_sessions, .. } = log.machine.as_mut();
-        let snapshot = store.snapshot();
+        let snapshot = store.snapshot().omit_long_histories();
         let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
         SnapshotParts {
-            first_part: Some(Part(Some(first))),
+            first_part: Some(first.into()),
             user_sessions: user_sessions.clone(),
             snapshot,
+            long_history: None,
         }
     }
 
@@ -88,24 +120,64 @@ impl SnapshotParts {
             return Ok(Some(first));
         }
         if !self.snapshot.metadata.is_empty() {
-            return Ok(Some(Part(Some(Content::Metadata(std::mem::take(
-                &mut self.snapshot.metadata,
-            ))))));
+            let metadata = std::mem::take(&mut self.snapshot.metadata);
+            return Ok(Some(Content::Metadata(metadata).into()));
         }
         if let Some(auth) = self.snapshot.auth.take() {
-            return Ok(Some(Part(Some(Content::Auth(
-                auth,
-                std::mem::take(&mut self.user_sessions),
-            )))));
+            let sessions = std::mem::take(&mut self.user_sessions);
+            return Ok(Some(Content::Auth(auth, sessions).into()));
+        }
+        if let Some(history) = self.long_history.take() {
+            return self.continue_history(history, &machine.store).map(Some);
         }
 
         match self.snapshot.next(&machine.store, PART_BYTES) {
-            Next::Part(keys) => Ok(Some(Part(Some(Content::Keys(keys))))),
-            Next::Pending => Ok(Some(Part(None))),
+            Next::Part(keys) if keys[0].versions.is_empty() => {
+                let key = keys[0].key.clone();
+                self.long_history = Some(LongHistory { key, count: 0, bytes: 0, written: None });
+                Ok(Some(Part(Unencoded::Nothing)))
+            }
+            Next::Part(keys) => Ok(Some(Content::Keys(keys).into())),
+            Next::Pending => Ok(Some(Part(Unencoded::Nothing))),
             Next::End => Ok(None),
-            Next::Replaced => Err(io::Error::other("the store was replaced during the snapshot")),
+            Next::Replaced => Err(replaced_error()),
         }
     }
+
+    /// Measures or returns the next versions of a long history.
+    fn continue_history(&mut self, mut history: LongHistory, store: &Store) -> io::Result<Part> {
+        let skip = history.written.unwrap_or(history.count);
+        let versions = self.snapshot.versions(store, &history.key, skip);
+        let versions = versions.ok_or_else(replaced_error)?;
+
+        let part = match history.written {
+            None if versions.is_empty() => {
+                history.written = Some(0);
+                Unencoded::LongHistory(history.clone())
+            }
+            None => {
+                history.count += versions.len();
+                history.bytes += versions.iter().map(encoded_size).sum::<usize>();
+                Unencoded::Nothing
+            }
+            Some(written) => {
+                history.written = Some(written + versions.len());
+                Unencoded::Versions(versions)
+            }
+        };
+        if history.written != Some(history.count) {
+            self.long_history = Some(history);
+        }
+        Ok(Part(part))
+    }
+}
+
+fn replaced_error() -> io::Error {
+    io::Error::other("the store was replaced during the snapshot")
+}
+
+fn encoded_size(value: &impl Serialize) -> usize {
+    serialized_size(value).expect("all parts can be encoded")
 }
 
 impl Part {
@@ -121,9 +193,21 @@ impl Part {
 
     /// Encodes this part on demand. No piece has more than one version of a key.
     pub(crate) fn into_pieces(self) -> Box<dyn Iterator<Item = Vec<u8>>> {
-        let Some(content) = self.0 else { return Box::new(std::iter::empty()) };
+        let content = match self.0 {
+            Unencoded::Nothing => return Box::new(std::iter::empty()),
+            Unencoded::LongHistory(LongHistory { key, count, bytes, .. }) => {
+                let start = encode(&(KEYS_TAG, 1_usize, key, count));
+                let length = (start.len() + bytes) as u64;
+                return Box::new([length.to_le_bytes().to_vec(), start].into_iter());
+            }
+            Unencoded::Versions(versions) => {
+                return Box::new(versions.into_iter().map(|version| encode(&version)));
+            }
+            Unencoded::Content(content) => *content,
+        };
+
         let magic = if matches!(content, Content::Head(..)) { &MAGIC[..] } else { &[] };
-        let length = serialized_size(&content).expect("all parts can be encoded") as u64;
+        let length = encoded_size(&content) as u64;
         let header = [magic, &length.to_le_bytes()].concat();
         let Content::Keys(keys) = content else {
             return Box::new([header, encode(&content)].into_iter());
@@ -183,12 +267,15 @@ impl<R: Read> PartReader<R> {
         }
     }
 
-    fn decode_keys(&mut self, builder: &mut StoreBuilder) -> io::Result<()> {
+    fn decode_keys(&mut self, builder: &mut StoreBuilder, max_bytes: u64) -> io::Result<()> {
         let (_tag, key_count): (u8, usize) = self.decode()?;
         for _ in 0..key_count {
             let (key, version_count): (Bytes, usize) = self.decode()?;
             for _ in 0..version_count {
                 builder.add_version(&key, self.decode()?);
+                if builder.bytes() > max_bytes {
+                    return Err(io::ErrorKind::OutOfMemory.into());
+                }
             }
         }
         Ok(())
@@ -221,7 +308,12 @@ pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io:
 ///
 /// # Errors
 /// Returns an error if reading fails or the snapshot is invalid.
-pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
+pub fn load(reader: impl Read) -> io::Result<Log<StoreMachine>> {
+    load_within(reader, u64::MAX)
+}
+
+/// Like [`load`], but fails with `OutOfMemory` once the store takes more than `max_bytes`.
+pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<Log<StoreMachine>> {
     let format_error = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
     reader.read_exact(&mut first_bytes).map_err(|_| format_error())?;
@@ -233,7 +325,7 @@ pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
     let mut user_sessions = BTreeMap::new();
     while let Some(mut part) = PartReader::open(&mut reader)? {
         if part.buffer[0] == KEYS_TAG {
-            part.decode_keys(&mut builder)?;
+            part.decode_keys(&mut builder, max_bytes)?;
             continue;
         }
         match part.decode()? {
@@ -263,6 +355,10 @@ impl Machine for StoreMachine {
         self.execute_entry(entry.term, Entry::decode(command))
     }
 
+    fn apply(&mut self, entry: LogEntry<'_>, command: &[u8]) {
+        self.execute_within(entry.term, Entry::decode(command), NO_RESULTS);
+    }
+
     fn skip(&mut self, LogEntry { term, bytes, .. }: LogEntry<'_>) {
         if let Some(request) = lab_request(bytes) {
             self.execute_entry(term, request);
@@ -275,15 +371,35 @@ impl Machine for StoreMachine {
 }
 
 #[test]
-fn a_long_history_of_one_key_is_encoded_in_small_pieces() {
-    let mut log = Log::<StoreMachine>::default();
-    let put = raftlab_types::KvCall::Put { key: "hot".to_owned(), value: "x".repeat(1_000) };
-    for _ in 0..2_000 {
-        log.machine.execute_entry(1, Entry::Call(put.clone()));
+fn a_long_history_is_collected_in_small_parts_and_stored_as_one() {
+    for count in [2_000, 4_097, 20_000] {
+        let mut log = Log::<StoreMachine>::default();
+        let keys = ["a", "z"].into_iter().chain(std::iter::repeat_n("hot", count));
+        for key in keys {
+            let put = raftlab_types::KvCall::Put { key: key.to_owned(), value: "x".repeat(100) };
+            log.machine.execute_entry(1, Entry::Call(put));
+        }
+
+        let mut parts = SnapshotParts::begin(&mut log);
+        let mut file = Vec::new();
+        while let Some(part) = parts.next(&log.machine).expect("the store is the same") {
+            let pieces = Vec::from_iter(part.into_pieces());
+            assert!(pieces.len() < 5_000 && pieces.iter().all(|piece| piece.len() < 200));
+            file.extend(pieces.concat());
+        }
+
+        // Earlier versions decode each part as a whole, and expect a key in only one of them.
+        let mut counts = Vec::new();
+        let mut rest = &file[MAGIC.len()..];
+        while let Some(mut part) = PartReader::open(&mut rest).expect("it is complete") {
+            if let Content::Keys(keys) = part.decode().expect("it is valid") {
+                counts.extend(keys.iter().map(|key| key.versions.len()));
+            }
+        }
+        assert_eq!(counts, [1, count, 1]);
+        let store = load(&file[..]).expect("it is valid").machine.store;
+        assert_eq!(store.bytes(), log.machine.store.bytes());
+        let refused = load_within(&file[..], store.bytes() / 2).map(drop);
+        assert_eq!(refused.map_err(|error| error.kind()), Err(io::ErrorKind::OutOfMemory));
     }
-    let mut parts = SnapshotParts::begin(&mut log);
-    let parts = std::iter::from_fn(|| parts.next(&log.machine).expect("the store is the same"));
-    let pieces: Vec<_> = parts.flat_map(Part::into_pieces).collect();
-    assert!(pieces.iter().all(|piece| piece.len() < 1_100));
-    assert_eq!(load(&pieces.concat()[..]).expect("it is valid").machine.store.revision(), 2_001);
 }

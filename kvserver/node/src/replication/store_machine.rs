@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
+/// The limit with which a command builds no results.
+pub(crate) const NO_RESULTS: usize = 0;
+
 /// A log entry for the store.
 ///
 /// Invariant: the encoding never changes, because it is persisted in logs. New variants are added
@@ -122,24 +125,42 @@ impl StoreMachine {
 
     /// Executes an entry that was proposed in `term`.
     pub fn execute_entry(&mut self, term: Term, entry: Entry) -> EntryResult {
-        self.execute_as(&Caller::Anonymous, term, entry)
+        self.execute_within(term, entry, usize::MAX)
+    }
+
+    /// Like [`execute_entry`](Self::execute_entry), with the limit of [`Store::execute_within`].
+    pub(crate) fn execute_within(
+        &mut self,
+        term: Term,
+        entry: Entry,
+        max_result_bytes: usize,
+    ) -> EntryResult {
+        self.execute_as(&Caller::Anonymous, term, entry, max_result_bytes)
     }
 
     /// Checks the permissions here, in the order of the log, so that no write follows the
     /// revocation of its permission.
-    fn execute_as(&mut self, caller: &Caller, term: Term, entry: Entry) -> EntryResult {
+    fn execute_as(
+        &mut self,
+        caller: &Caller,
+        term: Term,
+        entry: Entry,
+        max_result_bytes: usize,
+    ) -> EntryResult {
         match entry {
-            Entry::As(caller, request) => self.execute_as(&caller, term, *request),
+            Entry::As(caller, request) => {
+                self.execute_as(&caller, term, *request, max_result_bytes)
+            }
             Entry::Command(command) => {
                 let authorization = self.store.authorize(caller, Requirement::Command(&command));
                 EntryResult::Store(
                     authorization
                         .map_err(CommandError::from)
-                        .and_then(|()| self.execute_command(&command)),
+                        .and_then(|()| self.execute_command(&command, max_result_bytes)),
                 )
             }
             Entry::Expiry { lease, term: timer_term } if timer_term == term => {
-                EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
+                EntryResult::Store(self.execute_command(&Command::Revoke(lease), NO_RESULTS))
             }
             Entry::Expiry { .. } => EntryResult::Store(Err(CommandError::NoLease)),
             Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
@@ -149,13 +170,17 @@ impl StoreMachine {
         }
     }
 
-    pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
+    pub(crate) fn execute_command(
+        &mut self,
+        command: &Command,
+        max_result_bytes: usize,
+    ) -> Result<Answer, CommandError> {
         let before = self.store.revision();
         let affected_users = match command {
             Command::Auth(change) => self.rechecks.affected_by(change, self.store.auth()),
             _ => Vec::new(),
         };
-        let answer = self.store.execute(command)?;
+        let answer = self.store.execute_within(command, max_result_bytes)?;
 
         if let Command::Grant { lease, .. }
         | Command::GrantNegative { lease, .. }

@@ -11,6 +11,20 @@ use kv_store::auth::{Access, Caller};
 use kv_store::{CommandError, Event, EventScan, Hold, Keys, Requirement, Revision, Store};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+/// Why a watcher cannot continue.
+#[derive(Debug)]
+pub(crate) enum WatchError {
+    Store(CommandError),
+    /// The events of this revision exceed the memory for a response.
+    TooLarge(Revision),
+}
+
+impl From<CommandError> for WatchError {
+    fn from(error: CommandError) -> WatchError {
+        WatchError::Store(error)
+    }
+}
+
 /// Watches keys on one server. To resume on another server, create a watcher that starts at
 /// [`next_revision`](Watcher::next_revision).
 #[derive(Debug)]
@@ -60,16 +74,20 @@ impl Watcher {
     ///
     /// # Errors
     /// Returns an error if some of the events have been compacted, or as soon as the caller may not
-    /// read the keys.
+    /// read the keys. A revision with too many events for the server's memory counts as compacted.
     pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
     where
         M: Machine + AsMut<StoreMachine>,
     {
         loop {
             self.changed().await;
-            let events = self.read(replica).await?;
-            if !events.is_empty() {
-                return Ok(events);
+            match self.read(replica).await {
+                Ok(events) if events.is_empty() => {}
+                Ok(events) => return Ok(events),
+                Err(WatchError::Store(error)) => return Err(error),
+                Err(WatchError::TooLarge(revision)) => {
+                    return Err(CommandError::Compacted(revision + 1));
+                }
             }
         }
     }
@@ -92,7 +110,7 @@ impl Watcher {
     }
 
     /// Returns the next batch of events, which may be empty. Cancel-safe.
-    pub(crate) async fn read<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
+    pub(crate) async fn read<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, WatchError>
     where
         M: Machine + AsMut<StoreMachine>,
     {
@@ -102,11 +120,27 @@ impl Watcher {
             if let Some(events) = step {
                 return Ok(events);
             }
+            let max_bytes = replica.pacer.max_result_bytes();
+            if let Some((scan, _)) =
+                paused.take_if(|(scan, _)| size_of_val(&scan.events[..]) > max_bytes)
+            {
+                return self.stop_before_revision(scan);
+            }
             let is_large = paused.as_ref().is_some_and(|(scan, _)| {
                 replica.with_log(|log| will_be_large(scan, &log.machine.as_mut().store))
             });
             Box::pin(replica.pacer.collect(is_large, &mut permit)).await;
         }
+    }
+
+    /// Returns the events before the revision that the scan cannot complete, if there are any.
+    fn stop_before_revision(&mut self, scan: EventScan) -> Result<Vec<Event>, WatchError> {
+        let count = scan.events.partition_point(|event| event.revision() < scan.next);
+        if count == 0 {
+            return Err(WatchError::TooLarge(scan.next));
+        }
+        self.next_revision = scan.next;
+        Ok(scan.events[..count].to_vec())
     }
 
     fn step(

@@ -17,6 +17,13 @@ use raft_wal::Wal;
 use std::cell::Cell;
 use std::sync::Arc;
 
+/// Another member's memory quota.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MemberQuota {
+    pub(crate) bytes: u64,
+    pub(crate) server: Server,
+}
+
 /// The limits of one server. `bytes` is always the size of its data.
 pub(crate) struct Capacity {
     me: Server,
@@ -25,8 +32,12 @@ pub(crate) struct Capacity {
     quota: u64,
     /// The limit for the waiting writes, and separately for the uncommitted entries.
     pub(crate) queue_bytes: u64,
+    /// The limit for the pairs or events in one response, without their keys and values.
+    pub(crate) max_result_bytes: usize,
+    /// The lowest quota of the other members.
+    pub(crate) member_quota: Cell<Option<MemberQuota>>,
     /// The size of the data when another server reported that it had reached its quota.
-    pub(crate) peer_quota: Cell<Option<u64>>,
+    pub(crate) alarm_bytes: Cell<Option<u64>>,
     /// The size of the log at which writes wait for the snapshot in progress.
     pub(crate) max_log_bytes: Cell<Option<u64>>,
     /// Whether the last log lines reported the disk and the memory as full.
@@ -44,7 +55,10 @@ impl Capacity {
             quota,
             // A waiting write exists in several copies.
             queue_bytes: (quota / 8).clamp(4 << 20, 128 << 20),
-            peer_quota: Cell::default(),
+            // A few results exist at a time, and their vectors have spare capacity.
+            max_result_bytes: (quota / 8).clamp(4 << 20, 1 << 30) as usize,
+            member_quota: Cell::default(),
+            alarm_bytes: Cell::default(),
             max_log_bytes: Cell::default(),
             reported: Default::default(),
         }
@@ -52,7 +66,15 @@ impl Capacity {
 
     /// Whether the data has reached a quota that this server knows of.
     pub(crate) fn is_reached(&self, bytes: u64) -> bool {
-        bytes >= self.peer_quota.get().unwrap_or(u64::MAX).min(self.quota)
+        bytes >= self.quota
+            || self.member_quota.get().is_some_and(|quota| bytes >= quota.bytes)
+            || self.alarm_bytes.get().is_some_and(|alarm_bytes| bytes >= alarm_bytes)
+    }
+
+    /// Returns the other member whose quota the data has reached, unless it has reached this
+    /// server's too.
+    pub(crate) fn full_member(&self, bytes: u64) -> Option<MemberQuota> {
+        self.member_quota.get().filter(|quota| (quota.bytes..self.quota).contains(&bytes))
     }
 
     /// Whether the leader has space for a command.
@@ -73,6 +95,13 @@ impl Capacity {
         bytes <= self.quota.saturating_add(2 * self.queue_bytes)
     }
 
+    /// Returns the memory that is left for a snapshot's data or for a list of all versions.
+    pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
+        // A full store is slightly above its quota.
+        let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
+        limit.saturating_sub(bytes)
+    }
+
     /// Whether the log has grown faster than it is committed or covered by a snapshot.
     pub(crate) fn has_backlog(&self, commit_index: Index) -> bool {
         self.wal.bytes_after(commit_index) > self.queue_bytes
@@ -81,8 +110,9 @@ impl Capacity {
 
     /// Updates the metrics, and logs when the disk or the memory has become full or is no longer.
     pub(crate) fn report(&self, bytes: u64) {
+        let is_full = bytes >= self.quota || self.full_member(bytes).is_some();
         self.metrics.data_bytes.set(to_gauge(bytes));
-        self.metrics.memory_quota_reached.set((bytes >= self.quota).into());
+        self.metrics.memory_quota_reached.set(is_full.into());
 
         let states = [
             (self.disk_problem(), "the disk is no longer nearly full"),
@@ -118,6 +148,17 @@ impl Capacity {
                 ByteSize(self.quota).display().iec()
             )
         })
+    }
+
+    pub(crate) fn member_problem(&self, bytes: u64) -> Option<String> {
+        let MemberQuota { bytes: quota, server } = self.full_member(bytes)?;
+        Some(format!(
+            "writes are rejected: the data and its history take {}, and the memory quota of \
+             {server} is {}. Delete keys and then run `kv compact`, start {server} with a higher \
+             storage.memory-quota, or remove it with `kv cluster leave {server}`",
+            ByteSize(bytes).display().iec(),
+            ByteSize(quota).display().iec()
+        ))
     }
 }
 

@@ -70,6 +70,14 @@ impl Engine {
         }
     }
 
+    /// Like [`data_bytes`](Self::data_bytes), with the deletions that do not count for the quota.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        match &self.backend {
+            Backend::Store(server) => server.with_store(kv_store::Store::total_bytes),
+            Backend::Lab(_) => 0,
+        }
+    }
+
     /// Returns the index of the last applied entry.
     pub(crate) fn applied_index(&self) -> Index {
         match &self.backend {

@@ -1,8 +1,8 @@
 //! The state machine of a real server: the store, or the lab service until the store replaces it.
 
 use crate::replication::{
-    Entry, EntryResult, Log, LogEntry, Machine, StoreMachine, decode_entry, is_replica_entry,
-    lab_request,
+    Entry, EntryResult, Log, LogEntry, Machine, NO_RESULTS, StoreMachine, decode_entry,
+    is_replica_entry, lab_request,
 };
 use crate::storage::data_view::DataView;
 use crate::storage::disk_machine::{DiskMachine, NextSnapshot, migrate};
@@ -35,6 +35,8 @@ pub(crate) struct NodeMachine {
     pub(crate) meter: Rc<Meter>,
     pub(crate) next_snapshot: NextSnapshot,
     pub(crate) recorder: Recorder,
+    /// See [`Capacity`](crate::requests::capacity::Capacity).
+    pub(crate) max_result_bytes: usize,
     /// Whether requests without a session are recorded.
     pub(crate) traces_requests: bool,
 }
@@ -50,7 +52,12 @@ impl Machine for NodeMachine {
 
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
         self.migrate(entry.bytes);
-        self.execute_entry(entry, Entry::decode(command))
+        self.execute_entry(entry, Entry::decode(command), self.max_result_bytes)
+    }
+
+    fn apply(&mut self, entry: LogEntry<'_>, command: &[u8]) {
+        self.migrate(entry.bytes);
+        self.execute_entry(entry, Entry::decode(command), NO_RESULTS);
     }
 
     fn skip(&mut self, entry: LogEntry<'_>) {
@@ -58,7 +65,7 @@ impl Machine for NodeMachine {
         if let Epoch::Lab(machine) = &mut self.epoch {
             kvserver::replay(machine, entry.bytes);
         } else if let Some(request) = lab_request(entry.bytes) {
-            self.execute_entry(entry, request);
+            self.execute_entry(entry, request, NO_RESULTS);
             return;
         }
 
@@ -74,6 +81,10 @@ impl Machine for NodeMachine {
 
     fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
         log.machine.meter.metrics.restores.inc();
+        if !log.machine.next_snapshot.is_loaded() {
+            // There is no memory for both.
+            log.machine.store = StoreMachine::default();
+        }
         let restored = match log.machine.next_snapshot.take(snap) {
             Some(DiskMachine::Store(restored)) => restored,
             Some(DiskMachine::Lab(machine)) => {
@@ -88,6 +99,7 @@ impl Machine for NodeMachine {
         log.machine.epoch = Epoch::Store;
         log.machine.store.replace_with(restored.machine);
         log.machine.publish_gauges();
+        log.machine.meter.compaction.notify_one();
     }
 }
 
@@ -144,6 +156,7 @@ impl NodeMachine {
         &mut self,
         LogEntry { index, term, bytes }: LogEntry<'_>,
         entry: Entry,
+        max_result_bytes: usize,
     ) -> EntryResult {
         let started_at = Instant::now();
         let kind = match entry.request() {
@@ -163,7 +176,7 @@ impl NodeMachine {
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
         let lease_count = self.store.store.lease_count();
         let revision = self.store.store.revision();
-        let answer = self.store.execute_entry(term, entry);
+        let answer = self.store.execute_within(term, entry, max_result_bytes);
         self.publish_gauges();
         self.meter.metrics.etcd.record_leases(
             lease_count,

@@ -1,8 +1,9 @@
 //! Writes and watches on behalf of a caller, whose permissions the store checks.
 
-use crate::replication::Watcher;
+use crate::replication::{WatchError, Watcher};
 use crate::requests::metadata::Metadata;
 use crate::requests::operations::operate;
+use crate::requests::results::too_many_events;
 use crate::requests::router::Router;
 use kv_cluster::protocol::{Events, NodeError, OperationResult, StoreResult};
 use kv_http::metrics::Counted;
@@ -102,8 +103,14 @@ impl Router {
             events = watcher.read(&store.replica).await;
         }
         metrics.events.inc_by(events.as_ref().map_or(0, Vec::len) as u64);
-        let events = events.map(omit_previous_if_too_large);
-        Ok(events.map(|events| Events { events, next: watcher.next_revision(&store.replica) }))
+        let events = match events {
+            Ok(events) => omit_previous_if_too_large(events),
+            Err(WatchError::Store(error)) => return Ok(Err(error)),
+            Err(WatchError::TooLarge(revision)) => {
+                return Err(NodeError::Invalid(too_many_events(revision)));
+            }
+        };
+        Ok(Ok(Events { events, next: watcher.next_revision(&store.replica) }))
     }
 }
 

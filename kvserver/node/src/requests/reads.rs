@@ -137,7 +137,7 @@ impl Router {
             return Ok(None);
         }
 
-        if !engine.capacity.has_space_for_copy(engine.data_bytes()) {
+        if !engine.capacity.has_space_for_copy(engine.total_bytes()) {
             return Err(NodeError::Invalid(
                 "cannot read without a leader: the data is far above the memory quota, and would \
                  have to be loaded twice. Start the other servers, or raise storage.memory-quota"

@@ -51,7 +51,7 @@ impl Router {
         loop {
             let _ = tokio::time::timeout(INTERVAL, self.engine.meter.compaction.notified()).await;
             let Ok(StoreServer { replica, .. }) = self.store() else { continue };
-            if self.engine.capacity.is_reached(self.engine.data_bytes()) {
+            if self.engine.capacity.is_reached(self.engine.total_bytes()) {
                 self.backups
                     .release_compacted(replica.with_log(|log| log.machine.store.store.compacted()));
             }
@@ -75,6 +75,24 @@ impl Router {
             && store.replica.with_log(|log| log.machine.store.store.free_memory(CHANGES_PER_STEP))
         {
             tokio::task::yield_now().await;
+        }
+    }
+
+    /// On the leader, compacts one more revision if the deletions at the compacted one take memory
+    /// that new writes need. The quota does not count them, because no client could free them
+    /// without a write.
+    pub(crate) async fn compact_deletions(self: Rc<Self>) {
+        let Router { engine, .. } = &*self;
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let Ok(server) = self.store() else { continue };
+            let is_needed = engine.capacity.is_reached(engine.total_bytes())
+                && server.with_store(kv_store::Store::can_compact_deletions);
+            if is_needed && engine.raft().state().role == Role::Leader {
+                let revision = server.with_store(kv_store::Store::compacted) + 1;
+                // If this fails, the next round tries again.
+                let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
+            }
         }
     }
 

@@ -10,8 +10,7 @@ use crate::storage::disk_copy::DiskCopy;
 use kv_cluster::protocol::NodeError;
 use labrpc::Host;
 use raft::core::{Server, Term};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -27,8 +26,6 @@ pub(crate) struct Router {
     pub(super) peers: Rc<Peers>,
     /// When this server started, on the host's clock.
     pub(super) started_at: Duration,
-    /// How many kinds of commands each server can decode.
-    pub(super) known_commands: RefCell<BTreeMap<Server, u32>>,
     /// The last term in which a majority confirmed this server as the leader.
     pub(super) confirmed_term: Cell<Term>,
 }
@@ -43,7 +40,6 @@ impl Router {
             disk_copy: DiskCopy::default(),
             backups: Backups::default(),
             peers,
-            known_commands: RefCell::default(),
             confirmed_term: Cell::new(0),
         }
     }

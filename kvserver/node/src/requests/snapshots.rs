@@ -22,7 +22,7 @@ use crate::requests::engine::{Backend, Engine};
 use crate::requests::node_machine::Epoch;
 use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
-use crate::storage::disk_machine::{DiskMachine, NextSnapshot, rebuild_machine};
+use crate::storage::disk_machine::{NextSnapshot, rebuild_machine};
 use crate::storage::replay::migration_entry_index;
 use kv_cluster::protocol::Disk;
 use labrpc::schema::Event;
@@ -109,7 +109,7 @@ impl Snapshotter {
 
             let unneeded = self.last_unneeded_entry(&mut trimmed_at_bytes);
             if let Some(descriptor) = pending_snapshot.take_if(|Descriptor { index, .. }| {
-                is_urgent || *index <= unneeded || self.can_compact(*index)
+                is_urgent || wal.is_space_short() || *index <= unneeded || self.can_compact(*index)
             }) {
                 Raft::snapshot(engine.raft(), descriptor.index, descriptor.encode());
                 requested.send_replace(false);
@@ -226,6 +226,10 @@ impl Snapshotter {
     fn is_due(&self) -> bool {
         // Raft's figures include the last snapshot only after the next sync.
         let wal = &self.engine.wal;
+        if wal.is_space_short() {
+            // More snapshots are better than refusing writes.
+            return wal.live_bytes() > self.settings.snapshot_bytes.max(wal.snapshot_bytes() / 4);
+        }
         let threshold = self.settings.snapshot_bytes.max(wal.snapshot_bytes());
         wal.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
     }
@@ -409,14 +413,8 @@ impl RaftInterceptor {
             receiver = run_blocking(move || receiver.append(&chunk).map(|()| receiver)).await??;
         }
 
-        let snap = descriptor.to_snap();
-        let machine = run_blocking(move || {
-            receiver.finish()?;
-            DiskMachine::load(&snapshots, &descriptor)
-        });
-        let machine = machine.await??;
-        next_snapshot.0.replace(Some((snap, machine)));
-        Ok(())
+        run_blocking(move || receiver.finish()).await??;
+        next_snapshot.prepare(descriptor, engine.capacity.spare_bytes(engine.total_bytes())).await
     }
 }
 
@@ -456,9 +454,8 @@ impl RaftRpc for RaftInterceptor {
     async fn install_snapshot(self, cx: Context, args: InstallArgs) -> InstallReply {
         let is_needed = args.last_index > self.engine.raft().state().commit_index;
         // Another leader's snapshot for the same index has a different file.
-        let is_same = |snap: &Snap| (snap.index, &snap.data) == (args.last_index, &args.data);
-        let has_file = !has_no_file(&args.data)
-            && self.next_snapshot.0.borrow().as_ref().is_some_and(|(snap, _)| is_same(snap));
+        let has_file =
+            !has_no_file(&args.data) && self.next_snapshot.is(args.last_index, &args.data);
         if is_needed && !has_file {
             self.fetch(args.leader, &args.data);
             // Raft treats the message as lost, and the leader resends it with its next heartbeat.

@@ -2,7 +2,7 @@
 //! revisions.
 
 use crate::peers::connections::StoreConnections;
-use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
+use crate::replication::pacer::LARGE_RESULT;
 use crate::replication::{
     ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError, RequestId, TracedRequest,
     Tracer,
@@ -12,7 +12,7 @@ use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Answer, Command, CommandError, Done, Keys, Operation, Pair, Requirement, Scan};
+use kv_store::{Answer, Command, CommandError, Done, Keys, Operation, Pair, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
@@ -27,7 +27,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// How long a request waits for a leader with a majority.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits if its entry may be in the log.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// The maximum number of waiting requests.
@@ -141,6 +141,7 @@ impl StoreServer {
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
+        replica.pacer.set_max_result_bytes(capacity.max_result_bytes);
         let (space, backlog) = (capacity.clone(), capacity.clone());
         replica.set_space_checks(
             move |machine, command| space.admits(command, machine.store.store.bytes()),
@@ -405,24 +406,20 @@ impl StoreServer {
         }
 
         let _slot = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
-        if let Command::Do(operation) = &command
-            && operation.only_reads()
-        {
-            let traced = self.begin_get(&[]).await.map_err(to_client_error)?;
-            self.replica
-                .catch_up(self.host.now() + LEADER_TIMEOUT)
-                .await
-                .map_err(to_client_error)?;
-            let requirement = Requirement::Operation(operation);
-            return match self.with_store(|store| store.authorize(caller, requirement)) {
-                Ok(()) => {
-                    let answer = Box::pin(self.scan(operation.clone(), None)).await?;
-                    finish_get(traced, || read_outcome(&answer, false));
-                    Ok(answer)
-                }
-                Err(error) => Ok(Err(error.into())),
-            };
-        }
+        let operation = match &command {
+            Command::Do(operation) if operation.only_reads() => {
+                return Box::pin(self.read_only(caller, operation)).await;
+            }
+            Command::Do(operation) | Command::DoOverlapping(operation) => Some(operation),
+            _ => None,
+        };
+        let is_operation = operation.is_some();
+        let _memory = match operation {
+            Some(operation) if operation.max_pairs() >= LARGE_RESULT as u64 => {
+                Box::pin(self.reserve_results(operation)).await?
+            }
+            _ => None,
+        };
 
         let entry = self.encode(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
@@ -435,35 +432,34 @@ impl StoreServer {
         let _bytes = self.reserve_bytes(&entry).ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
+            // Other writes have made the results too large since the dry run. No other error
+            // tells every client that the write may have been applied.
+            Ok(EntryResult::Store(Ok(Answer { revision, done: Done::Settled })))
+                if is_operation =>
+            {
+                tracing::warn!(
+                    revision,
+                    "applied a transaction whose results are too large to send"
+                );
+                Err(protocol::NodeError::Unknown)
+            }
             Ok(EntryResult::Store(answer)) => Ok(answer),
             Ok(EntryResult::Call(_)) => unreachable!("a command returns `EntryResult::Store`"),
             Err(error) => Err(to_client_error(error)),
         }
     }
 
-    /// Executes a read-only operation at the current revision, of `copy` if it is given. Other
-    /// tasks run between its steps.
-    pub(crate) async fn scan(
-        &self,
-        operation: Operation,
-        copy: Option<&kv_store::Store>,
-    ) -> StoreResult<Answer> {
-        let mut scan = self.with_store(|store| Scan::new(copy.unwrap_or(store), operation));
-        let (mut hold, mut permit) = (None, None);
-        loop {
-            let budget = if hold.is_some() { STEP } else { FIRST_STEP };
-            let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
-            if let Some(answer) = step.transpose() {
-                return Ok(answer);
-            }
-            let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
-            let hold = hold.get_or_insert_with(take_hold);
-            self.replica.pacer.collect(scan.pair_count() >= LARGE_RESULT, &mut permit).await;
-            if !self.with_store(|store| store.has_hold(hold)) {
-                // The leader's snapshot has replaced the store. Clients retry after this error.
-                return Err(protocol::NodeError::Busy);
-            }
+    async fn read_only(&self, caller: &Caller, operation: &Operation) -> StoreResult<Answer> {
+        let traced = self.begin_get(&[]).await.map_err(to_client_error)?;
+        self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
+        let requirement = Requirement::Operation(operation);
+        if let Err(error) = self.with_store(|store| store.authorize(caller, requirement)) {
+            return Ok(Err(error.into()));
         }
+
+        let answer = self.scan(operation.clone(), None).await?;
+        finish_get(traced, || read_outcome(&answer, false));
+        Ok(answer)
     }
 
     async fn read(

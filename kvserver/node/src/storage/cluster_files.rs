@@ -124,9 +124,18 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
-    ["places", "disks", "origin", "roster", OUTDATED_FILE, JOINING_FILE, FIRST_DISK_FILE]
-        .into_iter()
-        .try_for_each(|name| dir.remove(name))
+    [
+        "places",
+        "disks",
+        "origin",
+        "roster",
+        "profiles",
+        OUTDATED_FILE,
+        JOINING_FILE,
+        FIRST_DISK_FILE,
+    ]
+    .into_iter()
+    .try_for_each(|name| dir.remove(name))
 }
 
 /// Formats a list of servers for messages.

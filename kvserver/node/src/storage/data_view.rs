@@ -9,6 +9,8 @@ use std::ops::Bound;
 
 /// The maximum size of the keys and values in one page, not counting its last pair.
 const MAX_PAGE_BYTES: usize = 1 << 20;
+/// The maximum number of pairs in one page, which need memory even if they are tiny.
+const MAX_PAGE_PAIRS: u32 = 16_384;
 
 /// Read access to the data of either service.
 pub(crate) trait DataView {
@@ -127,7 +129,7 @@ fn take_page(
         if !is_visible(&pair) {
             return true;
         }
-        more = pairs.len() >= limit as usize || bytes >= MAX_PAGE_BYTES;
+        more = pairs.len() >= limit.min(MAX_PAGE_PAIRS) as usize || bytes >= MAX_PAGE_BYTES;
         if !more {
             bytes += pair.key.len() + pair.value.len();
             pairs.push(pair);

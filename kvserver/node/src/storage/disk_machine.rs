@@ -11,6 +11,7 @@ use crate::storage::data_view::DataView;
 use kv_store::Revision;
 use kvserver::Machine;
 use labrpc::schema::state_digest;
+use labrpc::system::run_blocking;
 use raft::core::reserved::{is_reserved, split_snapshot};
 use raft::core::{Entry, Index, Saved, Snap};
 use raft_wal::{Descriptor, Snapshots};
@@ -29,18 +30,68 @@ pub(crate) enum DiskMachine {
     Store(Box<Log<StoreMachine>>),
 }
 
-/// The next snapshot that Raft will deliver, and its machine. Clones share it.
-#[derive(Clone, Default)]
-pub(crate) struct NextSnapshot(pub(crate) Rc<RefCell<Option<(Snap, DiskMachine)>>>);
+/// The next snapshot that Raft will deliver. Clones share it.
+#[derive(Clone)]
+pub(crate) struct NextSnapshot {
+    snapshots: Snapshots,
+    next: Rc<RefCell<Option<ReadySnapshot>>>,
+}
+
+struct ReadySnapshot {
+    snap: Snap,
+    /// `None` if it is only on disk, because there is no memory for it next to the current one.
+    machine: Option<DiskMachine>,
+}
 
 impl NextSnapshot {
-    /// Removes the machine, and returns it if it belongs to the snapshot that Raft delivers.
-    pub(crate) fn take(&self, snap: &Snap) -> Option<DiskMachine> {
-        let (expected, machine) = self.0.take()?;
+    pub(crate) fn new(snapshots: Snapshots, first: Option<(Snap, DiskMachine)>) -> NextSnapshot {
+        let first = first.map(|(snap, machine)| ReadySnapshot { snap, machine: Some(machine) });
+        NextSnapshot { snapshots, next: Rc::new(RefCell::new(first)) }
+    }
+
+    /// Whether it is the snapshot with this index and data.
+    pub(crate) fn is(&self, index: Index, data: &[u8]) -> bool {
+        let next = self.next.borrow();
+        next.as_ref().is_some_and(|next| next.snap.index == index && next.snap.data == data)
+    }
+
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.next.borrow().as_ref().is_some_and(|next| next.machine.is_some())
+    }
+
+    /// Makes a snapshot whose file has arrived the next one. Loads it on another thread, unless it
+    /// takes more than `max_bytes`.
+    pub(crate) async fn prepare(&self, descriptor: Descriptor, max_bytes: u64) -> io::Result<()> {
+        let (snap, snapshots) = (descriptor.to_snap(), self.snapshots.clone());
+        // If Raft still delivers the previous one, it is loaded again.
+        let previous = self.next.borrow_mut().as_mut().and_then(|next| next.machine.take());
+        let loaded = run_blocking(move || {
+            drop(previous);
+            DiskMachine::load_within(&snapshots, &descriptor, max_bytes)
+        });
+
+        let machine = match loaded.await? {
+            Err(error) if error.kind() == io::ErrorKind::OutOfMemory => None,
+            loaded => Some(loaded?),
+        };
+        self.next.replace(Some(ReadySnapshot { snap, machine }));
+        Ok(())
+    }
+
+    /// Removes the snapshot, and returns its machine if it is the one that Raft delivers. Blocks
+    /// while it loads a machine that is only on disk.
+    pub(crate) fn take(&self, delivered: &Snap) -> Option<DiskMachine> {
+        let ReadySnapshot { snap, machine } = self.next.take()?;
         // Raft strips the membership from the data before it delivers a snapshot.
-        ((expected.index, expected.term, split_snapshot(&expected.data).1)
-            == (snap.index, snap.term, &snap.data))
-            .then_some(machine)
+        let data = split_snapshot(&snap.data).1;
+        if (snap.index, snap.term, data) != (delivered.index, delivered.term, &delivered.data) {
+            return None;
+        }
+        Some(machine.unwrap_or_else(|| {
+            let loaded = DiskMachine::load(&self.snapshots, &snap);
+            // A server that cannot use its disk stops.
+            loaded.unwrap_or_else(|error| panic!("cannot load the snapshot: {error}"))
+        }))
     }
 }
 
@@ -58,12 +109,22 @@ pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
 
 impl DiskMachine {
     /// Loads the machine from a snapshot.
-    pub(crate) fn load(snapshots: &Snapshots, descriptor: &Descriptor) -> io::Result<DiskMachine> {
+    fn load(snapshots: &Snapshots, snap: &Snap) -> io::Result<DiskMachine> {
+        let descriptor = Descriptor::from_snap(snap).map_err(io::Error::other)?;
+        DiskMachine::load_within(snapshots, &descriptor, u64::MAX)
+    }
+
+    /// Fails with `OutOfMemory` if a store takes more than `max_bytes`.
+    fn load_within(
+        snapshots: &Snapshots,
+        descriptor: &Descriptor,
+        max_bytes: u64,
+    ) -> io::Result<DiskMachine> {
         let mut reader = BufReader::new(snapshots.open(descriptor)?);
         if !is_store_snapshot(reader.fill_buf()?) {
             return Ok(DiskMachine::Lab(kvserver::load(&snapshots.read(descriptor)?)));
         }
-        let log = crate::replication::load(reader)?;
+        let log = crate::replication::load_within(reader, max_bytes)?;
         // If the log contained only Raft's internal entries, either service can continue from it.
         Ok(if log.is_new() { DiskMachine::New } else { DiskMachine::Store(Box::new(log)) })
     }
@@ -149,9 +210,7 @@ pub(crate) fn rebuild_machine(
     snapshots: &Snapshots,
 ) -> io::Result<DiskMachine> {
     let mut machine = match &saved.snap {
-        Some(snap) => {
-            DiskMachine::load(snapshots, &Descriptor::from_snap(snap).map_err(io::Error::other)?)?
-        }
+        Some(snap) => DiskMachine::load(snapshots, snap)?,
         None => DiskMachine::New,
     };
 

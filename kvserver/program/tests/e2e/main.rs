@@ -3,6 +3,8 @@
 
 mod access;
 mod dev;
+#[cfg(target_os = "linux")]
+mod full_store;
 mod join;
 mod kv;
 mod restore;

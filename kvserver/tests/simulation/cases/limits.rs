@@ -23,7 +23,7 @@ pub(super) const CASES: &[Scenario] = &[
 ];
 
 /// Returns the revision after the command.
-async fn execute(servers: &Servers, command: Command) -> Result<i64, NodeError> {
+pub(super) async fn execute(servers: &Servers, command: Command) -> Result<i64, NodeError> {
     loop {
         match servers.node(1).execute(context(), command.clone()).await.expect("s1 is running") {
             Err(NodeError::NoLeader) => {}
@@ -32,7 +32,7 @@ async fn execute(servers: &Servers, command: Command) -> Result<i64, NodeError> 
     }
 }
 
-async fn write(servers: &Servers, key: &str, bytes: usize) -> Result<i64, NodeError> {
+pub(super) async fn write(servers: &Servers, key: &str, bytes: usize) -> Result<i64, NodeError> {
     execute(servers, Command::Do(put(key, &"x".repeat(bytes), 0))).await
 }
 

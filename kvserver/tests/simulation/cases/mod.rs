@@ -25,6 +25,7 @@ mod basics;
 mod certificates;
 mod copies;
 mod etcd;
+mod full;
 mod limits;
 mod lost;
 mod members;
@@ -50,6 +51,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         &etcd::cases(),
         certificates::CASES,
         copies::CASES,
+        full::CASES,
         limits::CASES,
         lost::CASES,
         members::CASES,

@@ -1,5 +1,6 @@
 //! The cluster under test, as its operator knows it.
 
+use super::quota::{Ballast, QUOTA_BYTES};
 use crate::certificates::Certificates;
 use crate::world::{Machine, World, settings};
 use adversary::{Adversary, Dice};
@@ -37,7 +38,8 @@ pub(super) struct Setup {
     pub(super) has_users: bool,
     pub(super) replays_at_startup: bool,
     snapshot_bytes: u64,
-    pub(super) has_quota: bool,
+    /// `None` if the servers have no quota.
+    pub(super) ballast: Option<Ballast>,
 }
 
 impl Setup {
@@ -48,7 +50,7 @@ impl Setup {
             has_users: dice.percent(40),
             replays_at_startup: dice.percent(50),
             snapshot_bytes: dice.pick(&[1_000, 4_000, 1 << 20]),
-            has_quota: dice.percent(35),
+            ballast: dice.percent(35).then(|| dice.pick(&Ballast::ALL)),
         }
     }
 }
@@ -105,7 +107,7 @@ impl Cluster {
         let mut settings = Settings {
             snapshot_bytes: self.setup.snapshot_bytes,
             trailing_entries: if self.setup.replays_at_startup { 8 } else { u64::MAX },
-            memory_quota: self.setup.has_quota.then_some(super::quota::QUOTA_BYTES),
+            memory_quota: self.setup.ballast.map(|_| QUOTA_BYTES),
             max_entries: 16,
             audit: self.setup.has_users && self.setup.size > 3,
             ..settings(id, size)

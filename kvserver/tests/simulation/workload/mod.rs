@@ -79,8 +79,7 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     for _ in 0..ATTACKS {
         let duration_ms = cluster.adversary.attack();
         let attack = async {
-            let fill =
-                async { cluster.setup.has_quota && quota::fill(&cluster, duration_ms).await };
+            let fill = quota::fill(&cluster, duration_ms);
             let ((), is_full) = join(attack_machines(&cluster, duration_ms), fill).await;
             heal(&cluster, is_full).await
         };
@@ -126,7 +125,7 @@ async fn heal(cluster: &Cluster, is_full: bool) -> ScenarioResult {
         }
     }
     cluster.adversary.heal();
-    if cluster.setup.has_quota {
+    if cluster.setup.ballast.is_some() {
         quota::repair(cluster, is_full).await?;
     }
     let healed_at = Instant::now();

@@ -2,15 +2,15 @@
 
 use super::bolt::{Bucket, Writer};
 use super::users;
+use crate::etcd::MAX_SCANS;
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair;
-use crate::etcd::encoded::off_thread;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use kv_store::auth::Auth;
-use kv_store::{Head, KeyHistory, Next, Requirement, Revision, Version};
+use kv_store::{Head, KeyHistory, Next, Requirement, Revision, Snapshot, Store, Version};
 use labrpc::system::run_blocking;
 use prost::Message;
 use std::io;
@@ -21,6 +21,9 @@ const PART_BYTES: usize = 1 << 18;
 
 /// A version of a key.
 type Change = (kv_store::Bytes, Version);
+
+/// The memory for each version in a [`History`] that is being hashed.
+const VERSION_BYTES: u64 = (size_of::<Change>() + size_of::<&Change>()) as u64;
 
 /// Every version that has not been compacted. Keys and values are shared with the store.
 pub(crate) struct History {
@@ -62,7 +65,7 @@ impl History {
         };
 
         let is_empty = !keys().any(exists);
-        let mut hashed = Vec::new();
+        let mut hashed = Vec::with_capacity(self.changes.len());
         for changes in keys() {
             let is_old = |(_, version): &Change| version.modified <= self.head.compacted;
             let (old, new) = changes.split_at(changes.partition_point(is_old));
@@ -114,43 +117,75 @@ impl History {
     }
 }
 
-/// Appends the versions of these keys to `changes`.
-fn flatten(keys: Vec<KeyHistory>, mut changes: Vec<Change>) -> Vec<Change> {
-    for KeyHistory { key, versions } in keys {
-        changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
-    }
-    changes
+fn replaced_error() -> Status {
+    Status::new(Code::Unavailable, "this server is catching up; try again")
 }
 
 impl ServerContext {
+    /// Waits until there is memory to list all versions.
+    async fn reserve_history(&self) -> Result<SemaphorePermit<'_>, Status> {
+        let engine = &self.session.node.router.engine;
+        let possible_count = || -> Result<u64, Status> {
+            let bytes = self.with_store(Store::version_count)? as u64 * VERSION_BYTES;
+            Ok(engine.capacity.spare_bytes(engine.total_bytes()) / bytes.max(1))
+        };
+
+        let count = if possible_count()? < MAX_SCANS as u64 { MAX_SCANS as u32 } else { 1 };
+        let permit = self.scans.acquire_many(count).await.expect("the semaphore is never closed");
+        if possible_count()? == 0 {
+            return Err(Status::new(
+                Code::ResourceExhausted,
+                "cannot list the history: it has too many versions for this server's memory quota. \
+                 Compact it first, or use `kv backup`",
+            ));
+        }
+        Ok(permit)
+    }
+
     /// Collects the history in parts, so that other requests are handled in between. Keep the
     /// permit while using it.
     pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
-        let permit = self.scans.acquire().await.expect("the semaphore is never closed");
+        let permit = self.reserve_history().await?;
         self.authorize(Requirement::Root).await?;
 
-        let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
+        let snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
+        let mut snapshot = snapshot.omit_long_histories();
         // Growing would need the memory twice.
-        let estimate = self.with_store(|store| store.count() as usize + store.change_count())?;
-        let mut changes = Vec::with_capacity(estimate);
+        let mut changes = Vec::with_capacity(self.with_store(Store::version_count)?);
         loop {
-            match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
-                // One key can have millions of versions.
-                Next::Part(part) => changes = off_thread(move || flatten(part, changes)).await?,
-                Next::Pending => tokio::task::yield_now().await,
-                Next::End => {
-                    return Ok((
-                        permit,
-                        History { head: snapshot.head, changes, auth: snapshot.auth },
-                    ));
+            let keys = match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
+                Next::Part(keys) => keys,
+                Next::Pending => Vec::new(),
+                Next::End => break,
+                Next::Replaced => return Err(replaced_error()),
+            };
+            for KeyHistory { key, versions } in keys {
+                if versions.is_empty() {
+                    self.add_long_history(&snapshot, &key, &mut changes).await?;
                 }
-                Next::Replaced => {
-                    return Err(Status::new(
-                        Code::Unavailable,
-                        "this server is catching up; try again",
-                    ));
-                }
+                changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
             }
+            self.replica()?.pacer.turn().await;
+        }
+        Ok((permit, History { head: snapshot.head, changes, auth: snapshot.auth }))
+    }
+
+    async fn add_long_history(
+        &self,
+        snapshot: &Snapshot,
+        key: &kv_store::Bytes,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), Status> {
+        let start = changes.len();
+        loop {
+            let skip = changes.len() - start;
+            let versions = self.with_store(|store| snapshot.versions(store, key, skip))?;
+            let versions = versions.ok_or_else(replaced_error)?;
+            if versions.is_empty() {
+                return Ok(());
+            }
+            changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
+            self.replica()?.pacer.turn().await;
         }
     }
 

@@ -1,0 +1,166 @@
+//! Large responses. They are encoded as the client reads them, and share a limited amount of memory
+//! until then.
+
+use crate::answer::{ApiError, set_content_headers};
+use axum::body::{Body, Bytes};
+use axum::response::Response;
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+/// The approximate size of the parts in which a response is sent.
+const CHUNK_BYTES: usize = 64 << 10;
+/// Results that take more memory than this are large.
+const SMALL_RESULT_BYTES: usize = 256 << 10;
+/// The memory for large results, unless an eighth of the quota is less.
+const MAX_MEMORY_BYTES: usize = 64 << 20;
+const MIN_MEMORY_BYTES: usize = 4 << 20;
+/// How long a client may leave a large result unread while others wait for memory.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pieces of a response, which are encoded on demand.
+pub(crate) type Texts = Box<dyn Iterator<Item = String> + Send>;
+pub(crate) type Chunks = BoxStream<'static, io::Result<Bytes>>;
+
+/// The memory for large results. Clones share it.
+#[derive(Clone)]
+pub(crate) struct ResultMemory {
+    available: Arc<Semaphore>,
+    /// A single result never counts as more than this, so two always fit.
+    max_share: usize,
+}
+
+/// The memory of one result; none if it is small.
+pub(crate) struct Share(Option<OwnedSemaphorePermit>);
+
+impl ResultMemory {
+    /// `quota` is the server's memory quota in bytes; 0 if it has none.
+    pub(crate) fn new(quota: usize) -> ResultMemory {
+        let bytes = if quota == 0 { MAX_MEMORY_BYTES } else { quota / 8 };
+        let bytes = bytes.clamp(MIN_MEMORY_BYTES, MAX_MEMORY_BYTES);
+        ResultMemory { available: Arc::new(Semaphore::new(bytes)), max_share: bytes / 2 }
+    }
+
+    /// Waits for the memory for a result of this size.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Share {
+        if bytes <= SMALL_RESULT_BYTES {
+            return Share(None);
+        }
+        let share = bytes.min(self.max_share) as u32;
+        Share(self.available.clone().acquire_many_owned(share).await.ok())
+    }
+
+    /// Calls `read`, and reserves the memory for its result. If there is none, it drops the result,
+    /// waits, and reads again.
+    pub(crate) async fn read<T, F: Future<Output = Result<T, ApiError>>>(
+        &self,
+        read: impl Fn() -> F,
+        size: fn(&T) -> usize,
+    ) -> Result<(T, Share), ApiError> {
+        let result = read().await?;
+        let bytes = size(&result);
+        if bytes <= SMALL_RESULT_BYTES {
+            return Ok((result, Share(None)));
+        }
+        let share = bytes.min(self.max_share) as u32;
+        if let Ok(permit) = self.available.clone().try_acquire_many_owned(share) {
+            return Ok((result, Share(Some(permit))));
+        }
+        drop(result);
+        let share = self.reserve(bytes).await;
+        Ok((read().await?, share))
+    }
+}
+
+impl Share {
+    /// Joins texts into chunks, and keeps the memory until the client has read them.
+    pub(crate) fn chunks(self, texts: Texts) -> Chunks {
+        match self.0 {
+            Some(permit) => unless_stalled(texts, permit, STALL_TIMEOUT),
+            None => chunks(texts).boxed(),
+        }
+    }
+
+    /// Returns a JSON response that consists of these texts.
+    pub(crate) fn json(self, mut texts: Texts) -> Response {
+        let first = next_chunk(&mut texts).unwrap_or_default();
+        let body = if first.len() < CHUNK_BYTES {
+            Body::from(first)
+        } else {
+            Body::from_stream(self.chunks(Box::new([first].into_iter().chain(texts))))
+        };
+        let mut response = Response::new(body);
+        set_content_headers(&mut response, "application/json");
+        response
+    }
+}
+
+pub(crate) fn to_json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("responses are always serializable")
+}
+
+/// Returns `before`, the items separated by commas, and `after`.
+pub(crate) fn list(
+    before: String,
+    items: impl Iterator<Item = String> + Send + 'static,
+    after: &'static str,
+) -> Texts {
+    let items = items.enumerate().map(|(index, item)| ",".repeat(index.min(1)) + &item);
+    Box::new([before].into_iter().chain(items).chain([after.to_owned()]))
+}
+
+fn next_chunk(texts: &mut Texts) -> Option<String> {
+    let mut chunk = texts.next()?;
+    while chunk.len() < CHUNK_BYTES
+        && let Some(text) = texts.next()
+    {
+        chunk += &text;
+    }
+    Some(chunk)
+}
+
+fn chunks(mut texts: Texts) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::iter(std::iter::from_fn(move || Some(Ok(next_chunk(&mut texts)?.into()))))
+}
+
+/// Like [`chunks`], but ends with an error if the client stalls while others need the memory. That
+/// takes a task, because a body is not polled until its client reads.
+fn unless_stalled(texts: Texts, permit: OwnedSemaphorePermit, timeout: Duration) -> Chunks {
+    let (sender, mut receiver) = mpsc::channel(1);
+    let task = tokio::spawn(async move {
+        let mut chunks = chunks(texts);
+        loop {
+            match tokio::time::timeout(timeout, sender.reserve()).await {
+                Ok(Ok(slot)) => slot.send(chunks.next().await?),
+                Err(_) if permit.semaphore().available_permits() > 0 => {}
+                _ => return Some(io::Error::from(io::ErrorKind::TimedOut)),
+            }
+        }
+    });
+    let error = stream::once(task)
+        .filter_map(async |ended| ended.unwrap_or_else(|error| Some(error.into())).map(Err));
+    stream::poll_fn(move |context| receiver.poll_recv(context)).chain(error).boxed()
+}
+
+#[tokio::test]
+async fn a_stalled_client_loses_its_result_only_if_another_one_needs_the_memory() {
+    use futures::TryStreamExt;
+
+    let memory = Arc::new(Semaphore::new(3));
+    let start = async || {
+        let permit = memory.clone().acquire_many_owned(2).await.expect("it is open");
+        let lines = std::iter::repeat_n("x".repeat(40) + "\n", 10_000);
+        unless_stalled(Box::new(lines), permit, Duration::from_millis(5))
+    };
+    let stalled = start().await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(memory.available_permits(), 1);
+    let second =
+        tokio::time::timeout(Duration::from_secs(60), start()).await.expect("it gets memory");
+    let chunks: Vec<Bytes> = second.try_collect().await.expect("the result is complete");
+    assert_eq!(chunks.concat().iter().filter(|byte| **byte == b'\n').count(), 10_000);
+    assert!(stalled.try_collect::<Vec<_>>().await.is_err());
+}

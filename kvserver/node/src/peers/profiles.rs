@@ -1,0 +1,107 @@
+//! What the cluster must respect about a server even while it is down: its memory quota, and the
+//! commands that it can decode. Both change only when it restarts.
+//!
+//! Servers exchange the profiles of all members in their handshakes, so a new member also learns of
+//! those that it has never met. They are stored in the file `profiles`.
+
+use crate::storage::directory::DataDir;
+use kv_store::Command;
+use raft::core::Server;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+const FILE: &str = "profiles";
+/// The kinds of commands in the first version that reported its disk's history.
+const KINDS_WITH_HISTORY: u32 = 8;
+
+/// Invariant: the encoding never changes, because handshakes contain it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Profile {
+    /// The number of the server's start to which this applies.
+    pub(crate) start: u32,
+    pub(crate) memory_quota: Option<u64>,
+    /// See [`Command::KINDS`].
+    pub(crate) command_kinds: u32,
+}
+
+impl Profile {
+    /// Returns the profile of a server whose version sends none.
+    pub(crate) fn of_earlier_version(start: u32, reports_history: bool) -> Profile {
+        let command_kinds =
+            if reports_history { KINDS_WITH_HISTORY } else { Command::KINDS_IN_FIRST_VERSION };
+        Profile { start, memory_quota: None, command_kinds }
+    }
+}
+
+pub(crate) type ProfileTable = BTreeMap<Server, Profile>;
+
+pub(crate) struct Profiles {
+    dir: DataDir,
+    me: Server,
+    known: RefCell<ProfileTable>,
+}
+
+impl Profiles {
+    pub(crate) fn open(dir: &DataDir, me: Server, own: Profile) -> io::Result<Profiles> {
+        let mut known: ProfileTable = match dir.read(FILE)? {
+            Some(text) => {
+                serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))?
+            }
+            None => ProfileTable::new(),
+        };
+        known.insert(me, own);
+        Ok(Profiles { dir: dir.clone(), me, known: RefCell::new(known) })
+    }
+
+    pub(crate) fn get(&self, server: Server) -> Option<Profile> {
+        self.known.borrow().get(&server).copied()
+    }
+
+    /// Returns the known profiles of this server and of these members.
+    pub(crate) fn of_members(&self, members: &BTreeSet<Server>) -> ProfileTable {
+        let mut profiles = self.known.borrow().clone();
+        profiles.retain(|server, _| *server == self.me || members.contains(server));
+        profiles
+    }
+
+    /// Records what `sender` has reported about itself and others.
+    pub(crate) fn merge(&self, sender: Server, reported: ProfileTable) {
+        let mut known = self.known.borrow_mut();
+        let mut has_changed = false;
+        for (server, profile) in reported {
+            let is_newer = known.get(&server).is_none_or(|old| old.start < profile.start);
+            if server != self.me && (server == sender || is_newer) {
+                has_changed |= known.insert(server, profile) != Some(profile);
+            }
+        }
+
+        if has_changed {
+            let json = serde_json::to_string(&*known).expect("the keys of the map are text");
+            // This is not fatal, because the other members report the same profiles again.
+            if let Err(error) = self.dir.write(FILE, &json) {
+                tracing::warn!("cannot write {}: {error}", self.dir.folder.path(FILE).display());
+            }
+        }
+    }
+}
+
+#[test]
+fn a_server_knows_best_about_itself_and_later_starts_replace_earlier_ones() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let profile = |start, quota| Profile { start, memory_quota: Some(quota), command_kinds: 8 };
+    let open = || Profiles::open(&DataDir::real(folder.path()), Server(1), profile(1, 10));
+    let profiles = open().expect("there is no file");
+    let [s1, s2, s3] = [1, 2, 3].map(Server);
+
+    profiles.merge(s2, [(s1, profile(9, 1)), (s2, profile(5, 20)), (s3, profile(2, 30))].into());
+    profiles.merge(s3, [(s2, profile(4, 1))].into());
+    let downgraded = Profile::of_earlier_version(3, false);
+    profiles.merge(s3, [(s3, downgraded)].into());
+
+    for profiles in [profiles, open().expect("the file is valid")] {
+        let expected = [(s1, profile(1, 10)), (s2, profile(5, 20)), (s3, downgraded)];
+        assert_eq!(profiles.of_members(&[s2, s3].into()), expected.into());
+    }
+}

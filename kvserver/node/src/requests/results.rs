@@ -1,0 +1,77 @@
+//! Bounds the memory for the results of reads and transactions.
+//!
+//! Invariant: the limit affects only the response. An entry in the log is applied in full, however
+//! large its results are, and only the server that was asked builds them.
+
+use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
+use crate::requests::store_server::{LEADER_TIMEOUT, StoreServer, to_client_error};
+use bytesize::ByteSize;
+use kv_cluster::protocol::{NodeError, StoreResult};
+use kv_store::{Answer, Operation, Revision, Scan, Store};
+use tokio::sync::SemaphorePermit;
+
+/// Returns the message for a watch that has reached a revision with too many events.
+pub(crate) fn too_many_events(revision: Revision) -> String {
+    format!(
+        "cannot send the events of revision {revision}: they exceed this server's memory limit for \
+         a response. Read the keys again, and watch from revision {}",
+        revision + 1
+    )
+}
+
+impl StoreServer {
+    /// Refuses a request whose result would take this much memory.
+    pub(crate) fn check_result_size(&self, bytes: usize) -> Result<(), NodeError> {
+        let limit = self.replica.pacer.max_result_bytes();
+        if bytes <= limit {
+            return Ok(());
+        }
+        Err(NodeError::Invalid(format!(
+            "the response would need more than {} of memory, so the request was not applied. Ask \
+             for fewer keys at a time, and delete without returning the previous values",
+            ByteSize(limit as u64).display().iec()
+        )))
+    }
+
+    /// Executes a read-only operation at the current revision, of `copy` if it is given. Other
+    /// tasks run between its steps.
+    pub(crate) async fn scan(
+        &self,
+        operation: Operation,
+        copy: Option<&Store>,
+    ) -> StoreResult<Answer> {
+        let mut scan = self.with_store(|store| Scan::new(copy.unwrap_or(store), operation));
+        let (mut hold, mut permit) = (None, None);
+        loop {
+            let budget = if hold.is_some() { STEP } else { FIRST_STEP };
+            let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
+            self.check_result_size(scan.bytes())?;
+            if let Some(answer) = step.transpose() {
+                return Ok(answer);
+            }
+
+            let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
+            let hold = hold.get_or_insert_with(take_hold);
+            self.replica.pacer.collect(scan.pair_count() >= LARGE_RESULT, &mut permit).await;
+            if !self.with_store(|store| store.has_hold(hold)) {
+                // The leader's snapshot has replaced the store. Clients retry after this error.
+                return Err(NodeError::Busy);
+            }
+        }
+    }
+
+    /// Waits until there is memory for the results of a write. Refuses it if they are too large,
+    /// because that is no longer possible once it is in the log.
+    pub(super) async fn reserve_results(
+        &self,
+        operation: &Operation,
+    ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
+        self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
+        // If the operation is invalid, the write itself reports that.
+        let _ = self.scan(operation.dry_run(), None).await?;
+
+        let mut permit = None;
+        self.replica.pacer.collect(true, &mut permit).await;
+        Ok(permit)
+    }
+}
