@@ -30,7 +30,11 @@ pub(crate) async fn export(
 ) -> Result<(), Failure> {
     let path = file.unwrap_or(Path::new("-"));
     let mut pages = Pages::new(requester, selection);
-    let first_page = pages.next().await?;
+    // An export that may be missing writes has the same exit code, so the message must differ.
+    let first_page = pages.next().await.map_err(|error| match error {
+        Failure::Cluster(reason) => Failure::Cluster(format!("nothing was exported: {reason}")),
+        error => error,
+    })?;
     let needs_fallback = selection.revision.is_none()
         && selection.consistency == Consistency::Stale
         && !requester.has_majority().await;

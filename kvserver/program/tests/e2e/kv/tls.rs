@@ -54,6 +54,11 @@ fn missing_certificates_are_reported_clearly() {
     cluster.start_node_with(1, |settings| settings.tls = Some(files));
     assert_eq!(get(&["--tls", "c"]), negative_result("key not found: \"k\""));
     assert_refused(&[], "the server requires TLS, but no certificate is configured");
+    let export =
+        ["export", "saved.json", "--consistency=stale", "--timeout=1s", "--servers", &address];
+    let (code, _, error) = run(&folder, &export, "");
+    assert!(code == 3 && error.starts_with("error: nothing was exported: "), "{error}");
+    assert!(!folder.join("saved.json").exists());
     // Use another cluster's files: first all of them, then its certificate with this cluster's CA.
     assert_refused(
         &["--tls", "other"],
