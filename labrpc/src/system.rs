@@ -6,6 +6,7 @@
 
 use crate::LocalBoxFuture;
 use crate::socket::{Stream, configure};
+use std::any::Any;
 use std::cell::RefCell;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -71,13 +72,25 @@ pub fn unix_time() -> Duration {
 pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
-    match simulated() {
-        Some(system) => {
-            system.wait_for_thread().await;
-            Ok(work())
+    let result = run_boxed(Box::new(|| Box::new(work()))).await?;
+    Ok(*result.downcast().expect("the work has returned this type"))
+}
+
+type BoxedResult = Box<dyn Any + Send>;
+
+/// Not generic, because tokio compiles a whole task implementation for each type of closure.
+fn run_boxed(
+    work: Box<dyn FnOnce() -> BoxedResult + Send>,
+) -> LocalBoxFuture<'static, io::Result<BoxedResult>> {
+    Box::pin(async {
+        match simulated() {
+            Some(system) => {
+                system.wait_for_thread().await;
+                Ok(work())
+            }
+            None => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
         }
-        None => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
-    }
+    })
 }
 
 /// Returns the addresses of `host:port`.

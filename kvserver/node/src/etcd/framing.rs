@@ -137,18 +137,16 @@ fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     Ok(message.into())
 }
 
-impl RequestStream for Body<'_> {
-    async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
+impl Body<'_> {
+    /// Returns the next message without decoding it, so that this is compiled only once.
+    async fn next_encoded(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             if let Some(message) = self.take_message()? {
                 let may_exceed = self.is_txn && message.len() > MAX_FIELDS;
                 if may_exceed && count_fields(&message, 0) > MAX_FIELDS {
                     return Err(CommandError::TooManyOperations.into());
                 }
-                let decoded = M::decode(message);
-                return decoded.map(Some).map_err(|error| {
-                    malformed_error(format!("error unmarshalling request: {error}"))
-                });
+                return Ok(Some(message));
             }
 
             let chunk = match receive(self.upload.as_ref(), self.stream.data()).await? {
@@ -172,6 +170,17 @@ impl RequestStream for Body<'_> {
                 self.buffer.extend_from_slice(&chunk);
             }
         }
+    }
+}
+
+fn decode_error(error: prost::DecodeError) -> Status {
+    malformed_error(format!("error unmarshalling request: {error}"))
+}
+
+impl RequestStream for Body<'_> {
+    async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
+        let Some(message) = self.next_encoded().await? else { return Ok(None) };
+        M::decode(message).map(Some).map_err(decode_error)
     }
 
     async fn single_message<M: Message + Default + DeserializeOwned>(
