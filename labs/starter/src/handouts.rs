@@ -2,6 +2,7 @@
 //!
 //! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
 //! what is named: a part, the `store`, or a `course` file. `<!-- without NAME -->` is the opposite.
+//! Passages can be nested.
 
 use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
@@ -52,12 +53,13 @@ pub(crate) fn adapt(
 
 /// Removes the markers, and the passages between them that do not apply.
 fn select_passages(
-    mut text: &str,
+    text: &str,
     course: Option<&Course>,
     omitted: &[&str],
 ) -> anyhow::Result<String> {
-    let mut selected = String::new();
-    while let Some((before, rest)) = text.split_once("<!-- with") {
+    // The last passage to begin contains no other.
+    let mut text = text.to_owned();
+    while let Some((before, rest)) = text.rsplit_once("<!-- with") {
         let (condition, rest) = rest.split_once(" -->").context("a comment has no end")?;
         let (mut passage, mut after) =
             rest.split_once("<!-- end -->").context("a passage has no `<!-- end -->`")?;
@@ -65,9 +67,8 @@ fn select_passages(
             bail!("`<!-- with{condition} -->` names no part")
         };
         // Markers on their own lines leave no empty ones.
-        selected += before;
-        if selected.ends_with('\n') {
-            passage = passage.strip_prefix('\n').unwrap_or(passage);
+        if before.ends_with('\n') && passage.starts_with('\n') {
+            passage = &passage[1..];
             after = after.strip_prefix('\n').unwrap_or(after);
         }
 
@@ -76,12 +77,10 @@ fn select_passages(
             "store" => course.is_none_or(|course| course.has_store),
             part => !omitted.contains(&part),
         };
-        if is_present == negation.is_empty() {
-            selected += passage;
-        }
-        text = after;
+        text =
+            [before, if is_present == negation.is_empty() { passage } else { "" }, after].concat();
     }
-    Ok(selected + text)
+    Ok(text)
 }
 
 /// Removes the table rows and the entries of the summary that name only omitted parts.
@@ -93,6 +92,16 @@ fn without_rows_about(omitted: &[&str], text: &str) -> String {
         if line.contains(FINAL_PROJECT.0) {
             parts.push(FINAL_PROJECT.1);
         }
+        // The second cell of a rule's row is its first part, such as `3A`.
+        let cell = line.split('|').nth(2).unwrap_or_default().trim();
+        let first_part = format!("lab{}", cell.to_lowercase());
+        if line.starts_with("| `")
+            && cell.ends_with(char::is_uppercase)
+            && is_part_name(&first_part)
+        {
+            parts = vec![&first_part];
+        }
+
         let is_row = line.starts_with("| ") || line.starts_with("- [");
         // The commands in the first chapter's table are only examples.
         let is_omitted = !parts.is_empty() && parts.iter().all(|part| omitted.contains(part));

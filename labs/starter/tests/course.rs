@@ -305,6 +305,52 @@ fn a_starter_has_only_the_courses_parts_and_points() {
     assert_eq!(Syllabus::load(folder.path()).expect("it is readable"), course.syllabus());
 }
 
+/// Returns the numbers of the labs that a line names, as in `lab3a_05`, `labs 1 and 3` or `3A`.
+fn labs_named_in(line: &str) -> Vec<u32> {
+    let mut numbers = Vec::new();
+    let mut is_in_list = false;
+    for word in line.split(|ch: char| !ch.is_ascii_alphanumeric()).filter(|word| !word.is_empty()) {
+        let number = match word.as_bytes() {
+            [b'l', b'a', b'b', digit, ..] | [digit, b'A'..=b'D'] => Some(digit),
+            [digit] if is_in_list => Some(digit),
+            _ => None,
+        };
+        let number = number.and_then(|digit| char::from(*digit).to_digit(10));
+        numbers.extend(number);
+        is_in_list = ["lab", "labs"].contains(&word.to_lowercase().as_str())
+            || (is_in_list && (number.is_some() || ["and", "or", "to"].contains(&word)));
+    }
+    numbers
+}
+
+#[test]
+fn no_handout_names_a_later_lab_or_a_missing_page() {
+    assert_eq!(labs_named_in("Labs 1, 2A and 5 pass `lab3b_05` (4A) in 6 s"), [1, 2, 5, 3, 4]);
+    let mut problems = Vec::new();
+    for (parts, last_lab) in [("['lab1', 'lab2']", 2), ("['lab1', 'lab2', 'lab3']", 3)] {
+        let files = starter_for(&course(&format!("parts = {parts}")));
+        let is_handout = |path: &&String| {
+            ["README.md", "AGENTS.md"].contains(&path.as_str())
+                || (path.starts_with("labs/") && path.ends_with(".md"))
+                || path.starts_with("labs/hints/")
+        };
+        let is_missing = |word: &str| {
+            let name = word.trim_start_matches(['.', '/']);
+            name.ends_with(".md") && !files.keys().any(|path| path.ends_with(name))
+        };
+
+        for path in files.keys().filter(is_handout) {
+            for line in text(&files, path).lines() {
+                let mut words = line.split(|ch: char| ch.is_whitespace() || "[]()`#,".contains(ch));
+                if labs_named_in(line).iter().any(|lab| *lab > last_lab) || words.any(is_missing) {
+                    problems.push(format!("{parts}: {path}: {line}"));
+                }
+            }
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
 #[test]
 fn a_part_that_the_course_lacks_is_never_solved() {
     let course = course("parts = ['lab2']");
