@@ -310,9 +310,6 @@ pub struct RunArguments {
     /// List who submitted what and when, and who is late, without grading anything.
     #[arg(long)]
     pub dry_run: bool,
-    /// Whether the submissions are exams, to which neither deadlines nor secret tests apply.
-    #[arg(skip)]
-    pub is_exam: bool,
     /// Number of submissions to grade in parallel [default: one per processor].
     #[arg(long, short, value_name = "J")]
     pub jobs: Option<NonZeroUsize>,

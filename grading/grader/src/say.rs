@@ -47,6 +47,14 @@ pub(crate) fn log_progress(bar: &ProgressBar) {
     });
 }
 
+/// Without a terminal, names a submission that has been graded. The periodic lines miss one that
+/// takes less time than their interval.
+pub(crate) fn log_graded(bar: &ProgressBar, id: &str) {
+    if bar.is_hidden() {
+        progress!("[{}/{} tests] finished {id}", bar.position(), bar.length().unwrap_or(0));
+    }
+}
+
 fn describe(bar: &ProgressBar) -> String {
     match bar.length() {
         Some(total @ 1..) => format!("[{}/{total} tests] {}", bar.position(), bar.message()),

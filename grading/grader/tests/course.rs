@@ -1,9 +1,11 @@
 //! Tests of how the grader follows the course file and runs secret tests. Nothing is built.
 
 use crate::grades::{read_text, store, student};
-use crate::support::{kit, lab2a, run_grade, save_rubric, temp_dir, write_file, write_grades};
+use crate::support::{
+    kit, lab2a, plain_checkout, run_grade, save_rubric, temp_dir, write_file, write_grades,
+};
 use grader::delivery::bundle::{BundleConfig, tree};
-use grader::grades::record::Status;
+use grader::grades::record::{Status, Student};
 use grader::people::Rubric;
 use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
@@ -19,10 +21,8 @@ const SCRIPT: &str = "# A vote is final.\nservers s1 s2 s3\n";
 
 /// Returns a copy of the kit with a course file and secret tests.
 fn course() -> (tempfile::TempDir, Kit) {
-    let folder = temp_dir();
+    let folder = plain_checkout();
     let root = folder.path();
-    files::write(&labs::kit_files::read(&kit().root).expect("it is readable"), root)
-        .expect("the folder is writable");
     write_file(root.join("labs/course.toml"), COURSE);
     for name in ["lab2a_vote", "lab2b_later", "lab2d_next_year"] {
         write_file(root.join(format!("labs/secret/{name}.script")), SCRIPT);
@@ -105,7 +105,10 @@ fn publishing_reveals_a_parts_secret_tests_and_students_can_add_them() {
     let (code, output) =
         run_grade(&course_folder, &["publish", "--grades", grades, "--part", "lab2"]);
     assert_eq!(code, Some(0), "{output}");
-    assert!(read_text(&folder, "reports/ana.html").contains("It voted twice."));
+    let page = read_text(&folder, "reports/ana.html");
+    assert!(page.contains("It voted twice.") && page.contains("cargo labs add-tests"));
+    assert!(page.contains("lab2a_vote</code> (secret test)"), "{page}");
+    assert_eq!(page.matches("(secret test)").count(), 1);
 
     let starter = temp_dir();
     let record_path = starter.path().join(kit_record::PATH);
@@ -120,6 +123,48 @@ fn publishing_reveals_a_parts_secret_tests_and_students_can_add_them() {
         write_file(&file, format!("{{\"{path}\": \"\"}}"));
         let error = labs::add_tests::add(starter.path(), &file).expect_err(path).to_string();
         assert!(error.ends_with("is not a secret test"), "{error}");
+    }
+}
+
+#[test]
+fn a_lab_is_named_after_its_graded_parts_until_all_are_graded() {
+    let (_folder, course_kit) = course();
+    let mut ana = student("ana", [Status::Passed; 2], "");
+    let assert_title = |ana: &Student, kit: &Kit, title: &str| {
+        let (folder, store) = store(std::slice::from_ref(ana));
+        save_rubric(&store, &rubric(kit, None));
+        write_grades(&store);
+        assert!(read_text(&folder, "grades.csv").contains(&format!("id,{title},total")), "{title}");
+        assert!(read_text(&folder, "reports/ana.html").contains(&format!("<p>{title}: <b>")));
+    };
+    assert_title(&ana, &course_kit, "lab2a");
+
+    ana.parts.insert("lab2b".to_owned(), ana.parts["lab2a"].clone());
+    assert_title(&ana, &course_kit, "lab2");
+    assert_title(&ana, &kit(), "lab2a+lab2b");
+}
+
+#[test]
+fn an_exam_has_neither_deadlines_nor_secret_tests() {
+    let (folder, _) = course();
+    let root = folder.path();
+    write_file(root.join(starter::course::PATH), "deadline = 2020-10-01T23:59:00Z");
+    write_file(root.join("returned/ana/election.rs"), "// An election.\n");
+    // The invalid list ends each run after it has checked the rubric, before anything is built.
+    write_file(root.join("returned/class.csv"), "id\n");
+    let (_grades, store) = store(&[student("ana", [Status::Passed; 2], "")]);
+    let grades = store.path.to_str().expect("it is UTF-8");
+
+    for (rules, remark) in [
+        ("late = '10% a day'", "`late` has no effect without a deadline"),
+        ("[points]\nlab2a_vote = 1", "unknown part or test `lab2a_vote`"),
+    ] {
+        write_file(root.join("returned/rubric.toml"), rules);
+        let (_, output) = run_grade(root, &["run", "returned", "--part", "lab2a"]);
+        assert!(!output.contains(remark) && output.contains("no students"), "{output}");
+        let (_, output) =
+            run_grade(root, &["exam", "lab2a", "--returned", "returned", "--grades", grades]);
+        assert!(output.contains(remark), "{output}");
     }
 }
 

@@ -3,7 +3,8 @@
 
 use crate::grades::{read_text, row, store, student};
 use crate::support::{
-    adjust, lab2a, member, run_grade, save_members, save_rubric, temp_dir, write_file, write_grades,
+    adjust, lab2a, member, plain_checkout, run_grade, save_members, save_rubric, temp_dir,
+    write_file, write_grades,
 };
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
@@ -249,9 +250,9 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     write_file(class.join("CLASS.Csv"), "id,name,group\nzoe,Zoe Quell,1\nmilo,Milo,1\n");
     let [class_path, out_path] = [&class, &out].map(|path| path.to_string_lossy());
     let arguments = ["run", "--dry-run", &class_path, "--out", &out_path];
-    let run = |extra_arguments: &[&str]| {
-        run_grade(testkit::workspace_root(), &[&arguments, extra_arguments].concat())
-    };
+    let checkout = plain_checkout();
+    let run =
+        |extra_arguments: &[&str]| run_grade(&checkout, &[&arguments, extra_arguments].concat());
     let (code, output) = run(&[]);
     assert!(code == Some(0) && output.contains("milo  Milo      zoe  (zoe)"), "{output}");
     assert!(!out.exists(), "a dry run must not write anything");

@@ -2,7 +2,9 @@
 
 use crate::grades::{store, student};
 use crate::intake::{CODE, ELECTION};
-use crate::support::{kit, lab2a, load_grades, member, run_grade, save_members, save_rubric};
+use crate::support::{
+    kit, lab2a, load_grades, member, plain_checkout, run_grade, save_members, save_rubric,
+};
 use crate::support::{write_file, write_grades};
 use grader::grades::attempts::Attempt;
 use grader::grades::member::Timing;
@@ -57,7 +59,7 @@ fn solution() -> Vec<u8> {
 /// Runs `grade` in the course.
 fn grade(store: &Store, words: &str) -> String {
     let line = format!("{words} --grades {}", store.path.display());
-    let (code, output) = run_grade(kit().root, &Vec::from_iter(line.split(' ')));
+    let (code, output) = run_grade(plain_checkout(), &Vec::from_iter(line.split(' ')));
     assert_eq!(code, Some(0), "{output}");
     output
 }
@@ -123,7 +125,7 @@ fn a_merge_applies_the_release_that_the_machines_did_not_know() {
     assert_eq!(write_grades(&machine).rows[0].points("").points, 11.25);
     let (_folder, merged) = after_release();
     let [from, to] = [&machine, &merged].map(|store| store.path.to_string_lossy());
-    let (code, output) = run_grade(kit().root, &["merge", &from, "--out", &to]);
+    let (code, output) = run_grade(plain_checkout(), &["merge", &from, "--out", &to]);
     assert_eq!(code, Some(0), "{output}");
     assert_eq!(load_grades(&merged).rows[0].points("").points, 0.0);
 }

@@ -249,7 +249,7 @@ fn pages_show_the_course_and_times_in_its_zone() {
     let ana = Row::new(ana.member, ana.student, Vec::new(), &rubric);
 
     let page = grader::page::student(&ana, false);
-    let order = ["CS 425", "due 2026-10-01 23:59 +02:00", "two leaders", "lab2a_01_first"];
+    let order = ["CS 425", "due 2026-10-01 23:59 CEST", "two leaders", "lab2a_01_first"];
     let positions = order.map(|text| page.find(text).expect(text));
     assert!(positions.is_sorted(), "{page}");
 
@@ -259,7 +259,7 @@ fn pages_show_the_course_and_times_in_its_zone() {
         "CS 425",
         "lab2a <small>of 12.5",
         "Team 1",
-        "on 2026-10-03 14:00 +02:00, not 2026-12-02 00:30 +01:00.",
+        "on 2026-10-03 14:00 CEST, not 2026-12-02 00:30 CET.",
         "<code>cargo grade choose ana lab2a</code>",
     ] {
         assert!(page.contains(text), "{text}: {page}");

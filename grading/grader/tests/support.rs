@@ -32,8 +32,10 @@ pub(crate) fn write_file(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) {
 /// Runs `grade` in a folder. Returns its exit code, and its standard output followed by its
 /// standard error.
 pub(crate) fn run_grade(folder: impl AsRef<Path>, arguments: &[&str]) -> (Option<i32>, String) {
-    let output =
-        Command::new(testkit::built_program("grade")).args(arguments).current_dir(folder).output();
+    let output = Command::new(testkit::built_program("grade"))
+        .args(arguments)
+        .current_dir(folder.as_ref())
+        .output();
     let output = output.expect("the command starts");
     (
         output.status.code(),
@@ -95,8 +97,22 @@ pub(crate) fn load_grades(store: &Store) -> Gradebook {
     Gradebook::load(store).expect("the grades are readable")
 }
 
+/// Returns the kit as it is released, whatever course an instructor has added to this checkout.
 pub(crate) fn kit() -> Kit {
-    let root = testkit::workspace_root();
     static KIT: std::sync::OnceLock<Kit> = std::sync::OnceLock::new();
-    KIT.get_or_init(|| Kit::load(root).expect("the course tree is complete")).clone()
+    let load = || {
+        let kit = Kit::load(testkit::workspace_root()).expect("the course tree is complete");
+        kit.without_course().expect("it is readable")
+    };
+    KIT.get_or_init(load).clone()
+}
+
+/// Returns a copy of the checkout without an instructor's course file and secret tests.
+pub(crate) fn plain_checkout() -> tempfile::TempDir {
+    let mut files = labs::kit_files::read(testkit::workspace_root()).expect("it is readable");
+    let own_paths = [starter::course::PATH, starter::course::secret::DIR];
+    files.retain(|path, _| !own_paths.iter().any(|own| path.to_lowercase().starts_with(own)));
+    let folder = temp_dir();
+    labs::files::write(&files, folder.path()).expect("the folder is writable");
+    folder
 }

@@ -3,7 +3,9 @@
 
 use crate::grades::{read_text, store, student};
 use crate::intake::{CODE, ELECTION, Fixture};
-use crate::support::{kit, lab2a, load_grades, member, run_grade, save_members, write_grades};
+use crate::support::{
+    kit, lab2a, load_grades, member, plain_checkout, run_grade, save_members, write_grades,
+};
 use grader::grades::choices::{Choice, Choices, ChosenVersion};
 use grader::grades::member::Timing;
 use grader::grades::record::Status::{Failed, Passed};
@@ -57,8 +59,10 @@ fn save_graded(store: &Store, id: &str, code: &[u8]) -> String {
 
 /// Runs `grade` in the course.
 fn grade(store: &Store, arguments: &[&str]) -> String {
-    let (code, output) =
-        run_grade(kit().root, &[arguments, &["--grades", &store.path.to_string_lossy()]].concat());
+    let (code, output) = run_grade(
+        plain_checkout(),
+        &[arguments, &["--grades", &store.path.to_string_lossy()]].concat(),
+    );
     assert_eq!(code, Some(0), "{output}");
     output
 }

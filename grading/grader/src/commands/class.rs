@@ -52,11 +52,11 @@ impl ListPaths {
 
 /// Runs `run`.
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
-    let mut kit = Kit::discover()?;
-    if arguments.is_exam {
-        kit.course = None;
-        kit.remove_secret_tests()?;
-    }
+    grade(Kit::discover()?, arguments)
+}
+
+/// Grades a class with this kit.
+pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
     let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
     // Unlike the class list, times belong to one download, so they are not looked for in the grades

@@ -65,6 +65,7 @@ fn settle_kept(store: &Store, rows: &[Row], arguments: &SettleArguments) -> Resu
                 ledger.confirm(&row.member.id, part);
             } else {
                 ledger.forget(&row.member.id, part);
+                ledger.release_late_days(row);
             }
             is_settled = true;
         }

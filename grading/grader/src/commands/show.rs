@@ -3,7 +3,7 @@
 use crate::cli::ShowArguments;
 use crate::delivery::text::single_line;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::record::{Status, Student, TestResult, format_points, labs};
+use crate::grades::record::{Status, Student, TestResult, format_points, lab_title, labs};
 use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::naming::normalize;
@@ -142,11 +142,13 @@ fn overview(row: &Row) -> String {
             String::new()
         };
         format!(
-            "{lab} {} of {}{ungraded_note}",
+            "{} {} of {}{ungraded_note}",
+            lab_title(lab, [student], &row.rubric.parts),
             format_points(points.points),
             format_points(points.max)
         )
     });
+
     let name = row.member.display_name();
     let mut out = format!("{name}: {}\n", points.collect::<Vec<_>>().join(", "));
     if student.parts.is_empty() {

@@ -8,6 +8,7 @@ use crate::grades::record::{Status, format_points};
 use crate::grades::store::Store;
 use crate::naming;
 use crate::people::{self, Adjustment, Adjustments};
+use crate::runner::kit::Kit;
 use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::path::{Path, PathBuf};
@@ -27,13 +28,17 @@ pub(super) fn main(
     let solutions = solutions_folder(&arguments.out);
     // Exam code differs from the submissions, so its results are stored in a separate folder.
     let grades = grades_folder(&solutions);
-    let _ = class::main(&RunArguments {
+    // An exam takes place after the deadline. It asks for the tests in its folder: no secret ones,
+    // but the dropped ones, which may be all that find the planted bug.
+    let kit = Kit::discover()?.without_course()?;
+    let run = RunArguments {
         class: returned_dir.to_owned(),
         out: grades.clone(),
         part: vec![part.to_owned()],
-        is_exam: true,
         ..RunArguments::default()
-    })?;
+    };
+    let _ = class::grade(kit, &run)?;
+
     let mut ungraded_count = 0;
     say!("");
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {

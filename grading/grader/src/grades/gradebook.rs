@@ -12,7 +12,7 @@ use crate::grades::late_days;
 use crate::grades::ledger::Ledger;
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
-use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab};
+use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab, lab_title};
 use crate::grades::released::Releases;
 pub use crate::grades::row::Row;
 use crate::grades::run_state::RunState;
@@ -195,6 +195,11 @@ impl Gradebook {
         Ok(gradebook)
     }
 
+    /// Returns the [title](lab_title) of a lab's column.
+    pub(crate) fn lab_title(&self, lab: &str) -> String {
+        lab_title(lab, self.rows.iter().map(|row| &row.student), &self.rubric.parts)
+    }
+
     /// Stores the class members and the rubric, from which all later output is generated.
     ///
     /// # Errors
@@ -248,8 +253,8 @@ impl Row {
     /// Applies the rubric and the late rules to the results.
     pub(super) fn score(&mut self) {
         self.student.apply_rubric(&self.rubric);
-        self.late = late_days::penalties(&self.member, &self.student, &self.rubric);
-        self.late_days = late_days::balance(&self.member, &self.rubric);
+        self.late_days = late_days::balance(self);
+        self.late = late_days::penalties(self);
     }
 
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name
@@ -314,36 +319,37 @@ impl Row {
 
     /// Returns one-sentence notes about deadlines, adjustments, and why the grade may change.
     pub(crate) fn policy_remarks(&self) -> Vec<String> {
-        let graded_timings =
-            self.member.timing.iter().filter(|(part, _)| self.student.parts.contains_key(*part));
-        let earlier_version_notes = graded_timings.filter_map(|(part, timing)| {
-            let submitted = timing.submitted.as_ref().filter(|_| timing.is_earlier_attempt)?;
+        let mut remarks = self.version_remarks();
+        remarks.extend(self.member.standing.excuse());
+        remarks.extend(self.lateness());
+        for adjustment in &self.adjustments {
+            let Adjustment { part, reason, .. } = adjustment;
+            remarks.push(format!("{} points for {part}: {reason}", adjustment.signed_points()));
+        }
+        remarks.extend(self.caveats.clone());
+        remarks
+    }
+
+    /// Returns a note for each part in which work other than the newest counts.
+    fn version_remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for part in self.student.parts.keys() {
+            let timing = self.member.timing.get(part).filter(|timing| timing.is_earlier_attempt);
+            let Some(submitted) = timing.and_then(|timing| timing.submitted.as_ref()) else {
+                continue;
+            };
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
-            let description =
-                commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
+            let version = commit.map_or("the submission".to_owned(), |id| format!("commit {id}"));
             let time = format_time(&self.rubric.time_zone(), submitted.time);
-            Some(format!(
-                "For {part}, {description} of {time} counts, because later work earns no more."
-            ))
-        });
-        let kept_parts = self.kept.keys().filter(|part| self.student.parts.contains_key(*part));
-        let kept_notes = kept_parts
-            .map(|part| format!("For {part}, the work that was graded earlier still counts."));
-        let adjustments = self.adjustments.iter().map(|adjustment| {
-            format!(
-                "{} points for {}: {}",
-                adjustment.signed_points(),
-                adjustment.part,
-                adjustment.reason
-            )
-        });
-        earlier_version_notes
-            .chain(kept_notes)
-            .chain(self.member.standing.excuse())
-            .chain(self.lateness())
-            .chain(adjustments)
-            .chain(self.caveats.clone())
-            .collect()
+            remarks.push(format!(
+                "For {part}, {version} of {time} counts, because later work earns no more."
+            ));
+        }
+
+        for part in self.kept.keys().filter(|part| self.student.parts.contains_key(*part)) {
+            remarks.push(format!("For {part}, the work that was graded earlier still counts."));
+        }
+        remarks
     }
 
     /// Returns whether any result still needs review.

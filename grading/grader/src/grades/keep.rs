@@ -1,5 +1,5 @@
-//! Keeps the work in the [ledger](super::ledger) wherever a newer class list, upload, clone or time
-//! would lower a grade, and asks staff to decide.
+//! Keeps the work in the [ledger](super::ledger) wherever a newer class list, upload, clone or time,
+//! or another part that needs late days, would lower a grade, and asks staff to decide.
 //!
 //! Invariant: no part has fewer points than the recorded work earns under today's rules.
 
@@ -230,6 +230,8 @@ fn cause(current: &Row, kept: &Row, part: &str) -> String {
         "The code matches the released solution".to_owned()
     } else if has_less_time {
         "The class list now gives the student less time".to_owned()
+    } else if old == new && current.used_late_days(part) < kept.used_late_days(part) {
+        "Its late days would go to another part".to_owned()
     } else if result.files != entry.result.files {
         "Another version would count".to_owned()
     } else if let Some(submitted) = new.and_then(|timing| timing.submitted.as_ref()) {

@@ -5,27 +5,16 @@
 //!   have to request them.
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days
 //!   they use.
+//! - A part whose recorded work is [kept](super::keep) also keeps the late days that it has used.
 //! - Work from after the course's last day earns nothing, and uses no late days.
 
 use crate::grades::member::Member;
-use crate::grades::record::{Points, Student, lab};
+use crate::grades::record::{Points, lab};
+pub use crate::grades::row::LateDays;
+use crate::grades::row::Row;
 use crate::people::{Rubric, is_before_last_day};
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// A student's late-day balance.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LateDays {
-    /// The number of late days per term.
-    #[serde(rename = "all")]
-    pub total: u64,
-    /// The remaining late days.
-    #[serde(rename = "left")]
-    pub remaining: u64,
-    /// The late days used by each part. Parts with the same deadline share them.
-    pub used: BTreeMap<String, u64>,
-}
 
 /// Groups parts by the course's deadline, in the order in which they get late days.
 pub(super) fn group_by_deadline<'a>(
@@ -45,15 +34,32 @@ pub(super) fn group_by_deadline<'a>(
 }
 
 /// Calculates a student's late days; `None` if the student has no late-day budget.
-pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
+pub(crate) fn balance(row: &Row) -> Option<LateDays> {
+    let Row { member, rubric, .. } = row;
     let total = member.budget(rubric)?;
     let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
-    for parts in group_by_deadline(member.late.keys(), member, rubric) {
+    let deadlines = group_by_deadline(member.late.keys(), member, rubric);
+    let needed = |part: &str| match is_accepted(member, part, None, rubric) {
+        true => member.days_late(part, rubric),
+        false => 0,
+    };
+
+    // Set aside the days of kept parts, so that no earlier deadline takes them.
+    let mut reserves = Vec::new();
+    for parts in &deadlines {
+        let kept = parts.iter().filter(|part| row.kept.contains_key(**part));
+        let days = kept.map(|part| row.entries[*part].used_late_days.min(needed(part))).max();
+        let reserve = days.unwrap_or(0).min(rubric.usable_late_days(balance.remaining));
+        balance.remaining -= reserve;
+        reserves.push(reserve);
+    }
+
+    for (parts, reserve) in deadlines.into_iter().zip(reserves) {
+        balance.remaining += reserve;
         let usable = rubric.usable_late_days(balance.remaining);
         let mut most_used = 0;
         for part in parts {
-            let days = member.days_late(part, rubric);
-            let used = if is_accepted(member, part, None, rubric) { days.min(usable) } else { 0 };
+            let used = needed(part).min(usable);
             balance.used.insert(part.clone(), used);
             most_used = most_used.max(used);
         }
@@ -87,12 +93,8 @@ pub(crate) fn total(member: &Member, rubric: &Rubric) -> u64 {
 }
 
 /// Returns the late penalty for each part.
-pub(crate) fn penalties(
-    member: &Member,
-    student: &Student,
-    rubric: &Rubric,
-) -> BTreeMap<String, f64> {
-    let free_days = balance(member, rubric).unwrap_or_default().used;
+pub(crate) fn penalties(row: &Row) -> BTreeMap<String, f64> {
+    let Row { member, student, rubric, .. } = row;
     let mut penalties = BTreeMap::new();
     for part in member.late.keys() {
         let days = member.days_late(part, rubric);
@@ -100,7 +102,7 @@ pub(crate) fn penalties(
         if !is_accepted(member, part, None, rubric) {
             penalties.insert(part.clone(), points);
         } else if let Some(rule) = rubric.late {
-            let days = days - free_days.get(part).unwrap_or(&0);
+            let days = days - row.used_late_days(part);
             penalties.insert(part.clone(), points - rule.apply_days(points, max, days));
         }
     }

@@ -9,7 +9,7 @@ use crate::grades::member::Member;
 use crate::grades::record::Student;
 use crate::grades::released;
 use crate::grades::row::{Entries, Entry, Row};
-use crate::grades::run_state::RunState;
+use crate::grades::run_state::{RunState, is_pending};
 use crate::grades::store::Store;
 use jiff::Timestamp;
 use labs::error::CliError;
@@ -63,6 +63,13 @@ impl Ledger {
                     entries.extend(new_entry(row, part, &versions).map(|new| (part.clone(), new)));
                 }
             }
+
+            // Until all parts are graded, it is unknown which of them need late days.
+            if !row.student.parts.values().any(is_pending) {
+                for (part, entry) in &mut entries {
+                    entry.used_late_days = row.used_late_days(part);
+                }
+            }
             new.0.insert(row.member.id.clone(), entries);
         }
         if new == old { Ok(()) } else { new.save(store) }
@@ -79,6 +86,16 @@ impl Ledger {
     pub(crate) fn forget(&mut self, student: &str, part: &str) {
         if let Some(entries) = self.0.get_mut(student) {
             entries.remove(part);
+        }
+    }
+
+    /// Lets the usual rules assign the late days of the parts that are not kept. A question names
+    /// the points that they lose by this, so staff need not decide about them again.
+    pub(crate) fn release_late_days(&mut self, row: &Row) {
+        for (part, entry) in self.0.get_mut(&row.member.id).into_iter().flatten() {
+            if !row.kept.contains_key(part) {
+                entry.used_late_days = 0;
+            }
         }
     }
 
@@ -148,6 +165,7 @@ fn new_entry(row: &Row, part: &str, versions: &[Student]) -> Option<Entry> {
         is_late: member.late.contains_key(part),
         delay: member.late.get(part).copied().flatten(),
         own_late_days: member.own_late_days,
+        used_late_days: previous.map_or(row.used_late_days(part), |entry| entry.used_late_days),
         deadline: member.course_deadline(part, &row.rubric),
         grace: row.rubric.grace,
         is_confirmed: row.kept.contains_key(part) && previous.is_some_and(|old| old.is_confirmed),

@@ -170,3 +170,19 @@ pub fn labs<'a>(students: impl IntoIterator<Item = &'a Student>) -> Vec<&'a str>
     let parts = students.into_iter().flat_map(|student| student.parts.keys());
     parts.map(|part| lab(part)).collect::<BTreeSet<_>>().into_iter().collect()
 }
+
+/// Returns the title for the sum of these students' points in a lab: its name if all of the
+/// course's parts in it are graded, or else the graded parts, as in `lab2a+lab2b`.
+pub(crate) fn lab_title<'a>(
+    name: &str,
+    students: impl IntoIterator<Item = &'a Student>,
+    course_parts: &[String],
+) -> String {
+    let parts = students.into_iter().flat_map(|student| student.parts.keys());
+    let graded: BTreeSet<&str> =
+        parts.map(String::as_str).filter(|part| lab(part) == name).collect();
+    if course_parts.iter().all(|part| lab(part) != name || graded.contains(part.as_str())) {
+        return name.to_owned();
+    }
+    Vec::from_iter(graded).join("+")
+}

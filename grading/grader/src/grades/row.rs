@@ -1,6 +1,5 @@
 //! A student's grade, and the record of the work that it is based on. `gradebook` calculates it.
 
-use crate::grades::late_days::LateDays;
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Seeds, Student};
 use crate::people::{Adjustment, Rubric};
@@ -33,6 +32,26 @@ pub struct Row {
     pub rubric: Rubric,
 }
 
+impl Row {
+    /// Returns the number of free late days that a part uses.
+    pub(super) fn used_late_days(&self, part: &str) -> u64 {
+        self.late_days.as_ref().and_then(|days| days.used.get(part)).copied().unwrap_or(0)
+    }
+}
+
+/// A student's late-day balance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateDays {
+    /// The number of late days per term.
+    #[serde(rename = "all")]
+    pub total: u64,
+    /// The remaining late days.
+    #[serde(rename = "left")]
+    pub remaining: u64,
+    /// The late days used by each part. Parts with the same deadline share them.
+    pub used: BTreeMap<String, u64>,
+}
+
 /// A part for which the recorded work counts, although the usual rules select something else.
 #[derive(Clone, Copy, Debug)]
 pub struct Kept {
@@ -58,6 +77,9 @@ pub struct Entry {
     pub(super) is_late: bool,
     pub(super) delay: Option<i64>,
     pub(super) own_late_days: Option<u64>,
+    /// The free late days that the part has used. No other part takes them at the cost of points.
+    #[serde(default)]
+    pub(super) used_late_days: u64,
     /// The course's rules at the time, to tell a changed rule from a withdrawn extension.
     pub(super) deadline: Option<Timestamp>,
     pub(super) grace: SignedDuration,

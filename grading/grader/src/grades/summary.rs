@@ -128,7 +128,7 @@ pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<R
                 .is_some_and(|result| is_secret(&adjustment.part, result))
         });
         row.student.parts.retain(|part, result| !is_secret(part, result));
-        row.late = late_days::penalties(&row.member, &row.student, &gradebook.rubric);
+        row.late = late_days::penalties(row);
     }
     Ok(rows)
 }
@@ -215,7 +215,7 @@ fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
 pub fn table(gradebook: &Gradebook) -> String {
     let labs = labs(gradebook.rows.iter().map(|row| &row.student));
     let mut header = vec!["student".to_owned()];
-    header.extend(labs.iter().map(ToString::to_string));
+    header.extend(labs.iter().map(|lab| gradebook.lab_title(lab)));
     header.push("first problem".to_owned());
 
     let mut rows = vec![header];

@@ -31,7 +31,7 @@ pub fn class(gradebook: &Gradebook) -> String {
          late penalties and adjustments.</p>\n"
     );
     for lab in labs(students.iter().copied()) {
-        body += histogram(students, lab);
+        body += histogram(students, lab, &gradebook.lab_title(lab));
     }
     body += common_failures(students);
     body += pass_counts(students);
@@ -39,7 +39,7 @@ pub fn class(gradebook: &Gradebook) -> String {
 }
 
 /// Returns a histogram of the points for a lab.
-fn histogram(students: &[&Student], lab: &str) -> Html {
+fn histogram(students: &[&Student], lab: &str, title: &str) -> Html {
     let scores =
         students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
     // Ungraded points must not count as zero.
@@ -51,7 +51,7 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
         }
     };
     if points.is_empty() {
-        return html!("<h2>{}</h2>\n{}\n", lab, ungraded_note);
+        return html!("<h2>{}</h2>\n{}\n", title, ungraded_note);
     }
     let max = points.iter().map(|points| points.max).fold(0.0, f64::max);
     let mut counts = [0_usize; HISTOGRAM_BINS];
@@ -65,7 +65,7 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
     let mut html = html!(
         "<h2>{0}: median {1} of {2} points</h2>\n<div class=\"columns\" role=\"img\" \
          aria-label=\"Distribution of points in {0}\">\n",
-        lab,
+        title,
         format_points(median),
         format_points(max)
     );

@@ -55,7 +55,7 @@ impl Column {
 /// Returns the page. `links` has the address of each row's report.
 pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let rows = &gradebook.rows;
-    let columns = columns(rows);
+    let columns = columns(gradebook);
     let (open, others): (Vec<usize>, Vec<usize>) =
         (0..rows.len()).partition(|index| !gradebook.questions(&rows[*index]).is_empty());
 
@@ -76,13 +76,14 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let title =
         course.map_or("Grades for staff".to_owned(), |name| format!("{name}: grades for staff"));
     let body = html!(
-        "<h1>{}</h1>\n{}<p>Decisions needed: {} of {} students.</p>\n<p class=\"soft\">Do not \
+        "<h1>{}</h1>\n{}{}<p>Decisions needed: {} of {} students.</p>\n<p class=\"soft\">Do not \
          share this page. Points include hidden and secret tests, late penalties and adjustments; \
          ? marks ungraded tests. Click a title to sort.</p>\n<table class=\"staff\">\n<thead><tr>\
          <th><button>student</button></th>{}<th><button>decisions and notes</button></th></tr>\
          </thead>\n<tbody>\n{}</tbody>\n</table>\n{}",
         &title,
         caveats(&gradebook.caveats),
+        gradebook.time_notes().iter().map(|note| html!("<p>{}</p>\n", note)).collect::<Html>(),
         open.len(),
         rows.len(),
         columns.iter().map(Column::heading).collect::<Html>(),
@@ -93,7 +94,8 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
 }
 
 /// Returns the columns in which any student has an entry.
-fn columns(rows: &[Row]) -> Vec<Column> {
+fn columns(gradebook: &Gradebook) -> Vec<Column> {
+    let rows = &gradebook.rows;
     let mut columns = vec![
         Column::new("section", "", rows, |row| row.member.section.clone()),
         Column::new("team", "", rows, |row| row.member.group.clone()),
@@ -103,7 +105,12 @@ fn columns(rows: &[Row]) -> Vec<Column> {
     for parts in Vec::from_iter(parts).chunk_by(|left, right| lab(left) == lab(right)) {
         columns.extend(parts.iter().map(|part| Column::points(part, rows)));
         if parts.len() > 1 {
-            columns.push(Column { class: "number sum", ..Column::points(lab(parts[0]), rows) });
+            let sum = Column::points(lab(parts[0]), rows);
+            columns.push(Column {
+                title: gradebook.lab_title(&sum.title),
+                class: "number sum",
+                ..sum
+            });
         }
     }
 

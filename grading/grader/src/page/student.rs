@@ -3,10 +3,12 @@
 
 use super::{caveats, page};
 use crate::grades::gradebook::Row;
-use crate::grades::record::{PartResult, Status, Student, TestResult, format_points, labs};
+use crate::grades::record::{
+    PartResult, Status, Student, TestResult, format_points, lab_title, labs,
+};
 use crate::html::Html;
 use crate::people::format_time;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the page.
 pub fn student(row: &Row, has_hidden_tests: bool) -> String {
@@ -18,7 +20,7 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
     body += caveats(&row.caveats);
 
     let shared = shared_problems(&row.student);
-    body += problems(&row.student, &shared);
+    body += problems(&row.student, &shared, &row.rubric.secret);
 
     let mut notes = row.remarks();
     notes.retain(|note| !row.caveats.contains(note));
@@ -35,7 +37,7 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
 
     for (name, part) in &row.student.parts {
         body += html!("<h2>{}: {}</h2>\n", name, row.points(name).format_long());
-        body += results(part, &shared);
+        body += results(part, &shared, &row.rubric.secret);
     }
     page(&format!("{name}: grades"), body)
 }
@@ -72,13 +74,15 @@ fn lab_points(row: &Row) -> Html {
         let points = row.points(lab).format_long();
         // Only the number is bold.
         let (number, rest) = points.split_at(points.find([' ', ',']).unwrap_or(points.len()));
-        line += html!("{}{}: <b>{}</b>{}", if index == 0 { "" } else { " · " }, lab, number, rest);
+        let title = lab_title(lab, [&row.student], &row.rubric.parts);
+        line +=
+            html!("{}{}: <b>{}</b>{}", if index == 0 { "" } else { " · " }, title, number, rest);
     }
     line
 }
 
 /// Explains the tests that did not pass: first the problems that several share, then the others.
-fn problems(student: &Student, shared: &[&TestResult]) -> Html {
+fn problems(student: &Student, shared: &[&TestResult], secret: &BTreeSet<String>) -> Html {
     let mut html = Html::default();
     for (index, result) in shared.iter().enumerate() {
         let count = student.results().filter(|other| is_same_problem(result, other)).count();
@@ -100,16 +104,17 @@ fn problems(student: &Student, shared: &[&TestResult]) -> Html {
     }
     let first_problem = student.first_problem().map(|result| &result.test);
     for result in others {
-        html += explanation(result, first_problem == Some(&result.test));
+        html += explanation(result, first_problem == Some(&result.test), secret);
     }
     html
 }
 
 /// Returns the table of a part's results, and how they were produced.
-fn results(part: &PartResult, shared: &[&TestResult]) -> Html {
+fn results(part: &PartResult, shared: &[&TestResult], secret: &BTreeSet<String>) -> Html {
     let mut rows = Html::default();
     for result in &part.results {
-        rows += test_row(result, shared.iter().position(|other| is_same_problem(result, other)));
+        let problem = shared.iter().position(|other| is_same_problem(result, other));
+        rows += test_row(result, problem, secret);
     }
 
     let seeds = part.conditions.seeds;
@@ -143,7 +148,7 @@ fn shared_problems(student: &Student) -> Vec<&TestResult> {
     student.results().filter(is_second).collect()
 }
 
-fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
+fn test_row(result: &TestResult, shared_problem: Option<usize>, secret: &BTreeSet<String>) -> Html {
     let (class, label) = match result.status {
         Status::Passed => ("passed", "✓ passed"),
         Status::Failed => ("failed", "✗ failed"),
@@ -165,10 +170,12 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
         None => Html::default(),
     };
 
+    let is_secret = secret.contains(&result.test);
     html!(
-        "<tr><td><code>{}</code>{}</td><td class=\"state {}\">{}</td><td \
+        "<tr><td><code>{}</code>{}{}</td><td class=\"state {}\">{}</td><td \
          class=\"number\">{}</td></tr>\n",
         &result.test,
+        if is_secret { " (secret test)" } else { "" },
         remark,
         class,
         label,
@@ -177,7 +184,7 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
 }
 
 /// Explains why a test did not pass.
-fn explanation(result: &TestResult, is_expanded: bool) -> Html {
+fn explanation(result: &TestResult, is_expanded: bool, secret: &BTreeSet<String>) -> Html {
     let class = if result.status == Status::Failed { "failed" } else { "not-graded" };
     let mut cell = html!("<code class=\"{}\">{}</code>", class, &result.test);
     if let Some(reason) = &result.reason {
@@ -192,6 +199,12 @@ fn explanation(result: &TestResult, is_expanded: bool) -> Html {
         );
     }
     if let Some(command) = result.replay_command() {
+        if secret.contains(&result.test) {
+            cell += html!(
+                "<p>This is a secret test. Add it with <code>cargo labs add-tests \
+                 secret-tests.json</code>; your instructor has the file.</p>"
+            );
+        }
         cell += html!("<p>To reproduce it, run <code>{}</code></p>", command);
     }
     html!("<div class=\"explanation\" id=\"{}\">{}</div>\n", &result.test, cell)

@@ -123,79 +123,64 @@ impl ClassList {
         rubric: Option<&Rubric>,
     ) -> anyhow::Result<(ClassList, Vec<u64>)> {
         let table = Table::read(text)?;
-        let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let deadlines =
             rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
         let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
+
+        let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let semicolons = table.delimiter == b';';
-        let teams_known = teams.is_some();
-        let mut roster = ClassList { semicolons, teams_known, ..ClassList::default() };
-        let mut lines: Vec<u64> = Vec::new();
-        roster.notes.extend(
-            table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)),
-        );
-        roster.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
-        let mut staff_count = 0;
-        let mut roles = BTreeSet::new();
-        for row in &table.rows {
+        let mut roster =
+            ClassList { semicolons, teams_known: teams.is_some(), ..ClassList::default() };
+        let lines = roster.add_students(&table, deadlines.as_ref())?;
+        let team_notes = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
+
+        for note in &table.columns.notes {
+            roster.notes.push(format!(", line {}: {note}", table.line));
+        }
+        roster.notes.extend(table.role_notes());
+        for note in team_notes.into_iter().chain(teams::similar_names_note(&roster.people)) {
+            roster.notes.push(format!(": {note}"));
+        }
+        roster.deadline_notes = deadlines.map(|columns| columns.notes).unwrap_or_default();
+        Ok((roster, lines))
+    }
+
+    /// Adds each student of a table once, and returns their line numbers.
+    fn add_students(
+        &mut self,
+        table: &Table,
+        deadlines: Option<&DeadlineColumns>,
+    ) -> anyhow::Result<Vec<u64>> {
+        let mut lines = Vec::new();
+        for row in table.rows.iter().filter(|row| !table.is_staff(row)) {
             let line = row.position().map_or(0, csv::Position::line);
-            let role = table.columns.first_cell(Field::Role, row);
-            match roles::is_student(&role) {
-                Some(true) => {}
-                Some(false) => {
-                    staff_count += 1;
-                    continue;
-                }
-                None => drop(roles.insert(role)),
-            }
             let with_line_number = |error| anyhow!(", line {line}: {error:#}");
             let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
             person.standing.has_left = standing::has_left(&table.titles, row);
-            deadlines
-                .iter()
-                .try_for_each(|columns| columns.apply(row, &mut person))
-                .map_err(with_line_number)?;
-            match roster
-                .people
-                .iter()
-                .position(|other| other.id.to_lowercase() == person.id.to_lowercase())
-            {
-                Some(index) if roster.people[index] == person => {}
-                Some(index) => {
-                    bail!(
-                        ", line {line}: {} also appears on line {} with different data. Delete one \
-                         of the lines",
-                        person.id,
-                        lines[index]
-                    );
-                }
+            if let Some(columns) = deadlines {
+                columns.apply(row, &mut person).map_err(with_line_number)?;
+            }
+
+            let id = person.id.to_lowercase();
+            match self.people.iter().position(|other| other.id.to_lowercase() == id) {
+                Some(index) if self.people[index] == person => {}
+                Some(index) => bail!(
+                    ", line {line}: {} also appears on line {} with different data. Delete one of \
+                     the lines",
+                    person.id,
+                    lines[index]
+                ),
                 None => {
                     lines.push(line);
-                    roster.people.push(person);
+                    self.people.push(person);
                 }
             }
         }
-        if staff_count > 0 {
-            let people = if staff_count == 1 {
-                "1 person".to_owned()
-            } else {
-                format!("{staff_count} people")
-            };
-            roster.notes.push(format!(": skipped {people} with a staff role"));
-        }
-        roster.notes.extend(roles.iter().map(|role| {
-            format!(
-                ": unknown role `{role}`; people with this role count as students. If they are \
-                 staff, delete their lines"
-            )
-        }));
-        let team_notes = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
-        let team_notes = team_notes.into_iter().chain(teams::similar_names_note(&roster.people));
-        roster.notes.extend(team_notes.map(|question| format!(": {question}")));
-        if roster.people.is_empty() {
+
+        if self.people.is_empty() {
             bail!(" contains no students. Add a line for each student below the header row");
         }
-        Ok((roster, lines))
+        Ok(lines)
     }
 }
 
@@ -211,6 +196,29 @@ pub(super) struct Table {
 }
 
 impl Table {
+    fn is_staff(&self, row: &StringRecord) -> bool {
+        roles::is_student(&self.columns.first_cell(Field::Role, row)) == Some(false)
+    }
+
+    /// Returns notes about staff and unknown roles.
+    fn role_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        match self.rows.iter().filter(|row| self.is_staff(row)).count() {
+            0 => {}
+            1 => notes.push(": skipped 1 person with a staff role".to_owned()),
+            count => notes.push(format!(": skipped {count} people with a staff role")),
+        }
+
+        let roles = self.rows.iter().map(|row| self.columns.first_cell(Field::Role, row));
+        for role in BTreeSet::from_iter(roles.filter(|role| roles::is_student(role).is_none())) {
+            notes.push(format!(
+                ": unknown role `{role}`; people with this role count as students. If they are \
+                 staff, delete their lines"
+            ));
+        }
+        notes
+    }
+
     /// Returns the person in a row; `None` if the row is empty or a summary below the table.
     pub(super) fn person(&self, row: &StringRecord) -> anyhow::Result<Option<Person>> {
         let person = parse_person(&self.columns, row, self.rows.last() == Some(row))?;

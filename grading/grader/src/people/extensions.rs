@@ -147,12 +147,21 @@ fn words(text: &str) -> Option<Vec<&'static str>> {
     })
 }
 
+/// Returns the lab that a title names, and the kinds of its words; `None` if one is unknown.
+fn split_title(key: &str) -> Option<(String, Vec<&'static str>)> {
+    const MAX_TITLE_BYTES: usize = 80;
+    if key.len() > MAX_TITLE_BYTES {
+        return None;
+    }
+    let (scope, texts) = split_scope(key);
+    let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?;
+    Some((scope, kinds.concat()))
+}
+
 /// Returns the lab that a title names, and what the column holds.
 fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
-    const MAX_TITLE_BYTES: usize = 80;
-    let key = Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?;
-    let (scope, texts) = split_scope(&key);
-    let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?.concat();
+    let key = fuzzy_key(title);
+    let (scope, kinds) = split_title(&key)?;
     let has_kind = |kind| kinds.contains(&kind);
     // `days late` and `lab2 late days` may just as well say how late a student was.
     let is_late_days = scope.is_empty() && kinds.windows(2).any(|pair| pair == ["late", "day"]);
@@ -180,7 +189,16 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
     interpret(title, false).is_some() || standing::is_read(title)
 }
 
+/// Returns whether a title that is not read may still be meant as an extension.
 fn looks_relevant(title: &str) -> bool {
+    // `Lab 2 date` may be one, but neither `Lab 2 total` nor `date of birth`.
+    let key = fuzzy_key(title);
+    if let Some((_, kinds)) = split_title(&key)
+        && (kinds.iter().any(|kind| !kind.is_empty()) || key.contains("date"))
+    {
+        return true;
+    }
+
     let title = deunicode::deunicode(title).to_lowercase();
     let mut words = title.split(|ch: char| !ch.is_ascii_alphabetic());
     words.any(|word| {

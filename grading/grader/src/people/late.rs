@@ -55,11 +55,11 @@ pub(crate) fn is_before_last_day(
     }
 }
 
-/// Formats a time in the course's zone. Seconds are shown if there are any.
+/// Formats a time in the course's zone, as the starter does. Seconds are shown if there are any.
 pub(crate) fn format_time(zone: &TimeZone, time: Timestamp) -> String {
     let local = time.to_zoned_datetime(zone.clone());
     local
-        .strftime(if local.second() == 0 { "%Y-%m-%d %H:%M %:z" } else { "%Y-%m-%d %H:%M:%S %:z" })
+        .strftime(if local.second() == 0 { "%Y-%m-%d %H:%M %Z" } else { "%Y-%m-%d %H:%M:%S %Z" })
         .to_string()
 }
 

@@ -97,7 +97,17 @@ impl Kit {
         Ok(Kit { root, course, secret_tests, starter, cores, student_files, reference, version })
     }
 
-    /// Removes the secret tests, for an exam or an autograder that students can read.
+    /// Returns the kit without the course's rules and secret tests.
+    ///
+    /// # Errors
+    /// Returns an error if the kit's files cannot be read.
+    pub fn without_course(mut self) -> anyhow::Result<Kit> {
+        self.course = None;
+        self.remove_secret_tests()?;
+        Ok(self)
+    }
+
+    /// Removes the secret tests, for an autograder that students can read.
     pub(crate) fn remove_secret_tests(&mut self) -> anyhow::Result<()> {
         self.secret_tests.clear();
         self.version = version(&self.root, &self.starter, &self.cores, &[])?;
@@ -140,11 +150,19 @@ impl Kit {
             (None, None) => Ok(fallback),
         };
         let mut rubric = rubric.map_err(CliError::usage)?;
-        rubric.hidden.extend(self.secret_tests.iter().map(|test| test.listed.name.clone()));
+        rubric.parts = self.part_names();
+        self.hide_secret_tests(&mut rubric);
         if let Some(path) = path {
             rubric.notes.extend(self.describe_differences(&rubric, tests, path)?);
         }
         Ok(rubric)
+    }
+
+    pub(crate) fn hide_secret_tests(&self, rubric: &mut Rubric) {
+        for test in &self.secret_tests {
+            rubric.secret.insert(test.listed.name.clone());
+            rubric.hidden.insert(test.listed.name.clone());
+        }
     }
 
     /// Returns a note if a rubric changes what the starter has told students.

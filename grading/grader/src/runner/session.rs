@@ -75,6 +75,15 @@ pub enum Work {
     Kept(SubmittedFiles, Vec<String>, Vec<Student>),
 }
 
+impl Work {
+    fn id(&self) -> &str {
+        match self {
+            Work::New(submission) => &submission.id,
+            Work::Stored(files, _) | Work::Earlier(files, _) | Work::Kept(files, ..) => &files.id,
+        }
+    }
+}
+
 /// A kit that is ready for grading.
 #[derive(Debug)]
 pub struct PreparedKit {
@@ -308,6 +317,7 @@ impl Session<'_> {
                     remaining.lock().expect("no thread panics while it holds the lock").next();
                 let Some(next) = next else { return Ok(()) };
                 self.grade_one(&workshop, next)?;
+                crate::say::log_graded(&self.bar, next.id());
             }
         };
 
@@ -574,9 +584,9 @@ impl Session<'_> {
 /// Returns an error if the grades folder cannot be read or written.
 pub fn hide_new_secret_tests(store: &Store, kit: &Kit) -> Result<(), CliError> {
     let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
-    let old_count = rubric.hidden.len();
-    rubric.hidden.extend(kit.secret_tests.iter().map(|test| test.listed.name.clone()));
-    if rubric.hidden.len() == old_count {
+    let old = rubric.clone();
+    kit.hide_secret_tests(&mut rubric);
+    if rubric == old {
         return Ok(());
     }
     store.write_json(&store.path.join(RUBRIC_FILE), &rubric)

@@ -50,7 +50,8 @@ struct Outcome {
 /// Returns an error if a submission does not match the kit, or if the kit or the machine is at
 /// fault.
 pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
-    let kit = Kit::discover()?;
+    // The hostile submissions attack parts that the course may leave out.
+    let kit = Kit::discover()?.without_course()?;
     let mut submissions = hostile::load_all(&kit)?;
     submissions.retain(|hostile| {
         arguments.only.as_ref().is_none_or(|name| hostile.name.starts_with(name.as_str()))

@@ -77,12 +77,17 @@ fn a_vague_title_is_not_an_extension() {
         ("Date", "2026-12-01"),
         ("Lab 2 date", "2026-12-01"),
         ("until", "2026-12-01"),
+        ("additional", "2"),
     ] {
         let roster = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
         let plain = class_list(CLASS_CSV, &rubric).expect("it is valid");
         assert_eq!(roster.people, plain.people, "{title}");
-        assert!(roster.deadline_notes.iter().all(|note| note.contains("is not used")), "{title}");
+        let [note] = &roster.deadline_notes[..] else { panic!("{title} needs one note") };
+        assert!(note.contains("is not used"), "{note}");
     }
+    let roster =
+        class_list("id,Lab 2 total,date of birth\nana,7,\n", &rubric).expect("it is valid");
+    assert_eq!(roster.deadline_notes, [""; 0]);
     let roster = class_list("id,extended until\nana,2026-12-01\n", &rubric).expect("it is valid");
     assert_eq!(roster.people[0].extensions.len(), 1);
 }

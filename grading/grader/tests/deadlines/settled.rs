@@ -3,7 +3,7 @@
 use super::{Commit, PARTS, TESTS_PER_PART, berlin_time, class_list, commit, rubric};
 use crate::grades::{read_text, store};
 use crate::intake::seeded_rng;
-use crate::support::{load_grades, run_grade, write_file, write_grades};
+use crate::support::{listed_test, load_grades, run_grade, write_file, write_grades};
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::commands::settle;
@@ -11,6 +11,7 @@ use grader::grades::attempts::Attempt;
 use grader::grades::gradebook::{Gradebook, Row};
 use grader::grades::ledger::Ledger;
 use grader::grades::record::Student;
+use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::{Submission, TimeSource};
 use grader::people;
@@ -36,14 +37,27 @@ struct Term {
 impl Term {
     /// Starts a term in which Lena and Omar have been graded, and Pia is in Lena's team.
     fn new(rules: &str) -> Term {
-        let (folder, store) = store(&[]);
-        let rules = rules.to_owned();
-        let class_csv = TEAM_OF_LENA.to_owned();
-        let mut term = Term { folder, store, rules, class_csv, uploads: BTreeMap::new(), seed: 0 };
+        let mut term = Term::ungraded(rules);
         term.upload("lena", "2020-09-30 12:00", [4, 2, 0]);
         term.upload("omar", "2020-09-30 13:00", [2, 3, 0]);
         term.run(&PARTS);
         term
+    }
+
+    /// Starts a term in which only the last part has been graded. It has used both late days.
+    fn with_last_part_graded() -> Term {
+        let mut term = Term::ungraded(&format!("late-days = 2\n{RULES}"));
+        term.upload("lena", "2020-10-06 12:00", [5, 0, 4]);
+        term.upload("omar", "2020-10-06 13:00", [4, 5, 3]);
+        term.run(&PARTS[2..]);
+        term
+    }
+
+    fn ungraded(rules: &str) -> Term {
+        let (folder, store) = store(&[]);
+        let rules = rules.to_owned();
+        let class_csv = TEAM_OF_LENA.to_owned();
+        Term { folder, store, rules, class_csv, uploads: BTreeMap::new(), seed: 0 }
     }
 
     fn upload(&mut self, id: &'static str, time: &str, passed: [usize; 3]) {
@@ -160,11 +174,14 @@ impl Term {
 #[test]
 fn ordinary_events_never_lower_points() {
     let mut kept_count = 0;
-    for seed in 0..20 {
+    for seed in 0..30 {
         let mut random = seeded_rng(seed);
-        let has_budget = seed % 2 == 0;
-        let mut term =
-            Term::new(&format!("{}{RULES}", if has_budget { "late-days = 2\n" } else { "" }));
+        let mut term = match seed {
+            20.. => Term::with_last_part_graded(),
+            _ if seed % 2 == 0 => Term::new(&format!("late-days = 2\n{RULES}")),
+            _ => Term::new(RULES),
+        };
+        let has_budget = term.rules.contains("late-days");
 
         for step in 0..15 {
             // These events may lower points.
@@ -233,6 +250,81 @@ fn a_new_team_raises_points_at_once_and_lowers_them_only_if_staff_agree() {
 }
 
 #[test]
+fn a_part_takes_late_days_from_another_only_if_staff_agree() {
+    let term = Term::with_last_part_graded();
+    term.run(&PARTS[..2]);
+    assert_eq!(term.points("lena"), [5.0, 0.0, 8.0]);
+    let question = "lab3a: Its late days would go to another part, which would lower lab3a from 8 \
+                    to 6 points.";
+    assert_eq!(term.row("lena").flag_messages(), [question]);
+
+    assert!(term.settle("lena keep") && term.settle("omar lower"));
+    term.run(&PARTS);
+    assert_eq!([term.points("lena"), term.points("omar")], [[5.0, 0.0, 8.0], [5.0, 7.0, 4.0]]);
+    assert!(!term.settle("lena lower") && !term.settle("omar lower"));
+}
+
+#[test]
+fn a_part_that_is_no_longer_excused_takes_no_late_days() {
+    let mut term = Term::with_last_part_graded();
+    term.run(&PARTS);
+    assert!(term.settle("lena lower"));
+    for (excused, expected) in [("Lab 2", [0.0, 0.0, 8.0]), ("", [5.0, 0.0, 8.0])] {
+        term.class_csv = format!("id,excused\nlena,{excused}\nomar,\n");
+        term.run(&PARTS);
+        assert_eq!(term.points("lena"), expected);
+    }
+}
+
+#[test]
+fn a_part_keeps_its_late_days_while_it_is_graded_again() {
+    let term = Term::with_last_part_graded();
+    term.run(&PARTS);
+
+    // A run has announced a new upload, and written the grades without its results.
+    let mut state = RunState::default();
+    state.unfinished.insert("lab3a".to_owned());
+    state.inputs.submissions.insert("lena".to_owned(), "new".to_owned());
+    let conditions = term.row("lena").student.parts["lab3a"].conditions.clone();
+    let tests = [(&listed_test("lab3a_00", 2)).into()];
+    state.plan("lab3a", conditions, &tests, &["lena".to_owned()]);
+    for state in [state, RunState::default()] {
+        state.save(&term.store).expect("the folder is writable");
+        write_grades(&term.store);
+    }
+    assert_eq!(term.points("lena"), [5.0, 0.0, 8.0]);
+}
+
+/// Kit `7ad07852` read these titles as it reads the clear ones, and had no ledger.
+#[test]
+fn a_column_that_is_no_longer_read_lowers_nothing() {
+    for (clear, vague, cell) in [("extra days", "extra", "2"), ("deadline", "date", "2020-10-03")] {
+        let mut term = Term::ungraded(RULES);
+        term.class_csv = format!("id,{clear}\nlena,{cell}\n");
+        term.upload("lena", "2020-10-03 12:00", [5, 2, 0]);
+        term.run(&PARTS);
+        std::fs::remove_file(term.store.path.join("ledger.json")).expect("the file exists");
+        write_grades(&term.store);
+
+        for (title, is_flagged) in [(vague, true), (clear, false)] {
+            term.class_csv = format!("id,{title}\nlena,{cell}\n");
+            term.run(&PARTS);
+            assert_eq!(term.points("lena"), [10.0, 4.0, 0.0], "{title}");
+            assert_eq!(!term.row("lena").flag_messages().is_empty(), is_flagged, "{title}");
+        }
+    }
+}
+
+#[test]
+fn the_staff_page_warns_about_commit_dates() {
+    let mut term = Term::new(RULES);
+    assert!(!read_text(&term.folder, "staff.html").contains("commit dates"));
+    term.uploads.insert("omar", (commit("2020-09-30 13:00", [2, 3, 0]), TimeSource::Commit));
+    term.run(&PARTS);
+    assert!(read_text(&term.folder, "staff.html").contains("of omar depend on commit dates"));
+}
+
+#[test]
 fn new_seeds_and_rules_also_apply_to_kept_work() {
     let mut term = Term::new(RULES);
     term.class_csv = TEAM_OF_OMAR.to_owned();
@@ -267,7 +359,7 @@ fn a_withdrawn_extension_or_a_new_id_lowers_nothing() {
     term.upload("lena", "2020-10-03 12:00", [5, 2, 0]);
     term.run(&PARTS);
     let page = read_text(&term.folder, "staff.html");
-    assert!(page.contains("lab2a, lab2b until 2020-10-03 23:59 +02:00"), "{page}");
+    assert!(page.contains("lab2a, lab2b until 2020-10-03 23:59 CEST"), "{page}");
 
     for (class_csv, id) in [("id\nlena\nomar\n", "lena"), ("id,login\n7,lena\n8,omar\n", "7")] {
         term.class_csv = class_csv.to_owned();

@@ -103,7 +103,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
         &PARTS.map(str::to_owned),
     );
     let lines: Vec<&str> = table.lines().collect();
-    let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 \
-                    +02:00 (extended): 2 days late; lab3 due 2026-10-15 23:59 +02:00: on time";
+    let expected = "2026-10-04 12:00 CEST by list of times): 1 file; lab2 due 2026-10-02 23:59 \
+                    CEST (extended): 2 days late; lab3 due 2026-10-15 23:59 CEST: on time";
     assert!(lines[0].ends_with(expected) && lines[1].ends_with("no time known"), "{table}");
 }

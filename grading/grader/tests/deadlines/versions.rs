@@ -20,7 +20,7 @@ fn work_on_later_parts_does_not_make_a_part_late() {
     assert!(graded.gradebook.rows[0].member.late.is_empty());
     assert!(
         read_text(&graded.folder, "reports/ana.html")
-            .contains("For lab2a, commit 00000000 of 2026-09-30 12:00 +02:00")
+            .contains("For lab2a, commit 00000000 of 2026-09-30 12:00 CEST")
     );
     // The same holds if the later work breaks the part.
     let broken_history = [term[0], commit("2026-10-14 12:00", [0, 0, 5])];

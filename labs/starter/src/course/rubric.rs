@@ -56,6 +56,9 @@ pub struct Rubric {
     /// The course's name, for the titles of pages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The course's parts, which the grader fills in. Empty if they are unknown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<String>,
     /// The points for each test, by name. Points set for whole parts have already been distributed
     /// over their tests.
     #[serde(deserialize_with = "current_points")]
@@ -72,6 +75,9 @@ pub struct Rubric {
     /// The tests whose results students do not see.
     #[serde(deserialize_with = "current_names")]
     pub hidden: BTreeSet<String>,
+    /// The secret tests, which the grader fills in. They are also hidden until they are published.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub secret: BTreeSet<String>,
     /// The tests that do not count. They have no points, cap no part, and are not shown.
     #[serde(deserialize_with = "current_names", skip_serializing_if = "BTreeSet::is_empty")]
     pub dropped: BTreeSet<String>,
