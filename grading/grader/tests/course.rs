@@ -134,7 +134,8 @@ fn a_lab_is_named_after_its_graded_parts_until_all_are_graded() {
         let (folder, store) = store(std::slice::from_ref(ana));
         save_rubric(&store, &rubric(kit, None));
         write_grades(&store);
-        assert!(read_text(&folder, "grades.csv").contains(&format!("id,{title},total")), "{title}");
+        // Scripts and spreadsheets refer to this column by its name.
+        assert!(read_text(&folder, "grades.csv").contains("id,lab2,total"), "{title}");
         assert!(read_text(&folder, "reports/ana.html").contains(&format!("<p>{title}: <b>")));
     };
     assert_title(&ana, &course_kit, "lab2a");

@@ -47,9 +47,8 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
     let has_budget = gradebook.rubric.late_days.is_some()
         || gradebook.rows.iter().any(|row| row.late_days.is_some());
     let balance_title = has_budget.then_some("late days left");
-    let lab_titles: Vec<String> = labs.iter().map(|lab| gradebook.lab_title(lab)).collect();
-    let header = ["id"].into_iter().chain(columns.iter().map(|(name, _)| *name));
-    let header = header.chain(lab_titles.iter().map(String::as_str));
+    let header =
+        ["id"].into_iter().chain(columns.iter().map(|(name, _)| *name)).chain(labs.iter().copied());
     table
         .write_record(header.chain(["total", "not graded"]).chain(balance_title).chain(["note"]))
         .map_err(write_error)?;
