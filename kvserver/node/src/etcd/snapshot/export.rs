@@ -23,13 +23,48 @@ const PART_BYTES: usize = 1 << 18;
 type Change = (kv_store::Bytes, Version);
 
 /// The memory for each version in a [`History`] that is being hashed.
-const VERSION_BYTES: u64 = (size_of::<Change>() + size_of::<&Change>()) as u64;
+const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64;
+const CHUNK_LEN: usize = 4_096;
+
+/// A list in chunks. One allocation of its whole size can fail even if that much memory is free.
+#[derive(Default)]
+struct Changes(Vec<Vec<Change>>);
+
+impl Changes {
+    fn len(&self) -> usize {
+        self.0.last().map_or(0, |last| (self.0.len() - 1) * CHUNK_LEN + last.len())
+    }
+
+    fn get(&self, index: usize) -> &Change {
+        &self.0[index / CHUNK_LEN][index % CHUNK_LEN]
+    }
+
+    fn add(&mut self, key: &kv_store::Bytes, versions: Vec<Version>) {
+        for version in versions {
+            if self.len().is_multiple_of(CHUNK_LEN) {
+                self.0.push(Vec::with_capacity(CHUNK_LEN));
+            }
+            self.0.last_mut().expect("there is a chunk").push((key.clone(), version));
+        }
+    }
+
+    /// Returns the indexes of the changes up to a revision.
+    fn indexes_up_to(&self, revision: Revision) -> Vec<usize> {
+        let mut indexes = Vec::from_iter(0..self.len());
+        indexes.retain(|index| self.get(*index).1.modified <= revision);
+        indexes
+    }
+
+    fn sort_by_position(&self, indexes: &mut [usize]) {
+        indexes.sort_unstable_by_key(|index| position(self.get(*index)));
+    }
+}
 
 /// Every version that has not been compacted. Keys and values are shared with the store.
 pub(crate) struct History {
     pub(crate) head: Head,
     /// By key, and then oldest first.
-    changes: Vec<Change>,
+    changes: Changes,
     auth: Option<Auth>,
 }
 
@@ -54,42 +89,49 @@ fn encode_change((key, version): &Change) -> (Vec<u8>, Vec<u8>) {
 impl History {
     /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it
     /// covers only the ones that are still current at that revision, unless no key exists then.
-    pub(crate) fn hash(mut self, revision: Revision) -> u32 {
-        self.changes.retain(|(_, version)| version.modified <= revision);
-        let keys = || self.changes.chunk_by(|(a, _), (b, _)| a == b);
-        let is_put = |(_, version): &Change| version.value.is_some();
-        // etcd overlooks a key that this very revision has deleted and put again.
-        let exists = |changes: &[Change]| {
-            changes.last().is_some_and(is_put)
-                && changes.iter().all(|change| change.1.modified < revision || is_put(change))
-        };
+    pub(crate) fn hash(self, revision: Revision) -> u32 {
+        let History { head, changes, .. } = self;
+        let version = |index: &usize| &changes.get(*index).1;
+        let is_put = |index: &usize| version(index).value.is_some();
+        let indexes = changes.indexes_up_to(revision);
+        let keys = || indexes.chunk_by(|a, b| changes.get(*a).0 == changes.get(*b).0);
 
-        let is_empty = !keys().any(exists);
-        let mut hashed = Vec::with_capacity(self.changes.len());
-        for changes in keys() {
-            let is_old = |(_, version): &Change| version.modified <= self.head.compacted;
-            let (old, new) = changes.split_at(changes.partition_point(is_old));
+        // etcd overlooks a key that this very revision has deleted and put again.
+        let is_empty = !keys().any(|key| {
+            key.last().is_some_and(is_put)
+                && key.iter().all(|index| version(index).modified < revision || is_put(index))
+        });
+        let mut hashed = Vec::with_capacity(indexes.len());
+        for key in keys() {
+            let old_count = key.partition_point(|index| version(index).modified <= head.compacted);
+            let (old, new) = key.split_at(old_count);
             hashed.extend(old.last().filter(|last| is_put(last) && (new.is_empty() || is_empty)));
             hashed.extend(new);
         }
-        hashed.sort_unstable_by_key(|change| position(change));
+        changes.sort_by_position(&mut hashed);
 
-        hashed.into_iter().map(encode_change).fold(crc32c::crc32c(b"key"), |hash, (key, value)| {
-            crc32c::crc32c_append(crc32c::crc32c_append(hash, &key), &value)
-        })
+        let mut hash = crc32c::crc32c(b"key");
+        for index in hashed {
+            let (key, value) = encode_change(changes.get(index));
+            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &key), &value);
+        }
+        hash
     }
 
     fn into_database(self) -> Writer {
-        let History { head: Head { revision, compacted, gaps, leases }, mut changes, auth } = self;
-        changes.sort_unstable_by_key(position);
+        let History { head: Head { revision, compacted, gaps, leases }, changes, auth } = self;
+        let mut indexes = changes.indexes_up_to(revision);
+        changes.sort_by_position(&mut indexes);
         // After a restore, the current revision has no change. `etcdutl` marks such a revision in
         // the same way.
         let has_marker = revision > compacted.max(1)
-            && changes.last().is_none_or(|(_, last)| last.modified < revision);
-        let marker = move || (revision_key(revision, 0, false), Vec::new());
+            && indexes.last().is_none_or(|last| changes.get(*last).1.modified < revision);
         let changes = Bucket {
-            len: changes.len() + usize::from(has_marker),
-            entry: Box::new(move |index| changes.get(index).map_or_else(marker, encode_change)),
+            len: indexes.len() + usize::from(has_marker),
+            entry: Box::new(move |position| match indexes.get(position) {
+                Some(index) => encode_change(changes.get(*index)),
+                None => (revision_key(revision, 0, false), Vec::new()),
+            }),
         };
 
         let encode_lease = |(id, ttl): &(i64, i64)| {
@@ -150,8 +192,7 @@ impl ServerContext {
 
         let snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
         let mut snapshot = snapshot.omit_long_histories();
-        // Growing would need the memory twice.
-        let mut changes = Vec::with_capacity(self.with_store(Store::version_count)?);
+        let mut changes = Changes::default();
         loop {
             let keys = match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
                 Next::Part(keys) => keys,
@@ -163,7 +204,7 @@ impl ServerContext {
                 if versions.is_empty() {
                     self.add_long_history(&snapshot, &key, &mut changes).await?;
                 }
-                changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
+                changes.add(&key, versions);
             }
             self.replica()?.pacer.turn().await;
         }
@@ -174,7 +215,7 @@ impl ServerContext {
         &self,
         snapshot: &Snapshot,
         key: &kv_store::Bytes,
-        changes: &mut Vec<Change>,
+        changes: &mut Changes,
     ) -> Result<(), Status> {
         let start = changes.len();
         loop {
@@ -184,7 +225,7 @@ impl ServerContext {
             if versions.is_empty() {
                 return Ok(());
             }
-            changes.extend(versions.into_iter().map(|version| (key.clone(), version)));
+            changes.add(key, versions);
             self.replica()?.pacer.turn().await;
         }
     }

@@ -114,9 +114,7 @@ fn run_table(fill: Fill) {
     delete_all(&servers, fill);
     servers.wait_for_answer(ASKED, "kv compact && kv put kept 3");
     servers.assert_equal_hashes();
-    for server in 1..=3 {
-        servers.cluster.stop(server);
-    }
+    servers.finish();
 }
 
 #[test]
@@ -169,5 +167,6 @@ fn mixed_versions_without_a_limit_keep_equal_hashes() {
         servers.assert_equal_hashes();
         servers.wait_for_answer(ASKED, "kv compact && kv put kept 2");
         servers.assert_equal_hashes();
+        servers.finish();
     }
 }

@@ -9,7 +9,8 @@ pub(super) enum Expected {
     Answer,
     /// It is refused because of the quota.
     Full,
-    /// Its result grows with the store, so it is answered or refused because of its size.
+    /// Its result grows with the store, so it is answered, or refused because of its size or of
+    /// similar requests in progress.
     Bounded,
 }
 use Expected::{Answer, Bounded, Full};
@@ -18,12 +19,12 @@ use Expected::{Answer, Bounded, Full};
 #[rustfmt::skip]
 pub(super) const REQUESTS: &[(Expected, &str)] = &[
     (Answer, "kv get kept"),
-    (Answer, "kv get --prefix k/"),
-    (Answer, "kv --consistency stale list"),
-    (Answer, "kv export /dev/null"),
-    (Answer, "kv backup /dev/null"),
+    (Answer, "stream kv get --prefix k/"),
+    (Answer, "stream kv --consistency stale list"),
+    (Answer, "stream kv export /dev/null"),
+    (Bounded, "kv backup /dev/null"),
     (Answer, "kv snapshot"),
-    (Answer, "kv status || [ $? = 1 ]"),
+    (Full, "kv status"),
     (Answer, "kv lease list"),
     (Answer, "kv service list"),
     (Answer, "kv delete missing"),
@@ -35,11 +36,11 @@ pub(super) const REQUESTS: &[(Expected, &str)] = &[
     (Full, "kv cas kept 1 2"),
     (Full, "kv lease grant 60"),
     (Full, "kv lock name true"),
-    (Full, r#"echo '{"new":"1"}' | kv import -"#),
+    (Full, r#"echo '{"new":"1"}' | command kv --timeout 1s import -"#),
 
     (Answer, "http /kv/kept"),
     (Answer, "http '/kv?limit=4000000000'"),
-    (Answer, "http /export"),
+    (Answer, "stream http /export"),
     (Answer, "http /leases"),
     (Answer, "http /leases/1 -X POST"),
     (Answer, "http /services"),
@@ -104,9 +105,10 @@ pub(super) const FUNCTIONS: &str = r#"
     http() { curl --silent --show-error --fail-with-body "http://$HTTP$1" "${@:2}"; }
     gateway() { curl --silent --show-error --fail-with-body "http://$ETCDCTL_ENDPOINTS/v3/$1" -d "$2"; }
     export -f http
-    # Runs a command that does not end by itself.
-    stream() { timeout 4 bash -c '"$@"' - "$@" || [ $? = 124 ]; }
-    kv() { command kv --timeout 120s "$@"; }
+    # Runs a watch, or a command that reads page after page, for a few seconds.
+    stream() { timeout 3 bash -c '"$@"' - "$@" || [ $? = 124 ]; }
+    kv() { command kv --timeout 40s "$@"; }
+    etcdctl() { command etcdctl --command-timeout 40s "$@"; }
     RANGES=$(printf ',{"get":{"prefix":"k/"}}%.0s' {1..100} | cut -c 2-)
     ETCD_RANGES=$(printf ',{"request_range":{"key":"ay8=","range_end":"azA="}}%.0s' {1..100} | cut -c 2-)
 "#;

@@ -9,6 +9,7 @@ use kv_store::{
 };
 use kv_testing::{Cluster, block_on, wait_for};
 use labrpc::context;
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -64,12 +65,15 @@ pub(super) struct Servers {
     /// The folder with the programs of each server.
     programs: [PathBuf; 3],
     memory_limit: Option<u64>,
+    unexpected_count: Cell<usize>,
 }
 
 impl Servers {
     /// Starts a cluster with the key `kept` and lease 1.
     pub(super) fn start(programs: [PathBuf; 3], memory_limit: Option<u64>) -> Servers {
-        let mut servers = Servers { cluster: Cluster::new(3), programs, memory_limit };
+        let unexpected_count = Cell::new(0);
+        let mut servers =
+            Servers { cluster: Cluster::new(3), programs, memory_limit, unexpected_count };
         for server in 1..=3 {
             servers.start_server(server);
         }
@@ -170,7 +174,6 @@ impl Servers {
             .env("KV_SERVERS", self.cluster.address(server).to_string())
             .env("HTTP", self.cluster.http_address(server).to_string())
             .env("ETCDCTL_ENDPOINTS", self.cluster.etcd_address(server).to_string())
-            .env("ETCDCTL_COMMAND_TIMEOUT", "120s")
             .env("REVISION", revision.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::piped());
@@ -191,20 +194,28 @@ impl Servers {
             .map(|_| self.shell(server, request, revision).spawn().expect("bash starts"))
             .collect();
 
-        let mut outcomes = Vec::new();
+        let mut answered = 0;
         for client in clients {
             let output = client.wait_with_output().expect("bash ends");
             let text = String::from_utf8_lossy(&output.stdout);
-            let outcome = classify(output.status.success(), &text);
-            assert!(
-                outcome == Some(expected)
-                    || (outcome, expected) == (Some(Expected::Answer), Expected::Bounded),
-                "expected {expected:?} for `{request}` on s{server}, but got: {text}"
-            );
-            outcomes.extend(outcome);
+            match classify(output.status.success(), &text) {
+                Some(Expected::Answer) if expected != Expected::Full => answered += 1,
+                Some(outcome) if outcome == expected => {}
+                _ => {
+                    println!("expected {expected:?}, but got: {}", text.trim());
+                    self.unexpected_count.set(self.unexpected_count.get() + 1);
+                }
+            }
         }
-        let answered = outcomes.iter().filter(|outcome| **outcome == Expected::Answer).count();
         println!("{answered} answered  {:5.1} s  {request}", start.elapsed().as_secs_f64());
+    }
+
+    /// Checks that all servers are still running, and that every request had its expected outcome.
+    pub(super) fn finish(mut self) {
+        for server in 1..=3 {
+            self.cluster.stop(server);
+        }
+        assert_eq!(self.unexpected_count.get(), 0, "some requests had an unexpected outcome");
     }
 }
 
@@ -219,7 +230,9 @@ fn classify(has_succeeded: bool, output: &str) -> Option<Expected> {
     ];
     if has_succeeded {
         Some(Expected::Answer)
-    } else if ["the store is full", "database space exceeded"].iter().any(|it| output.contains(it))
+    } else if ["the store is full", "not accepting writes", "database space exceeded"]
+        .iter()
+        .any(|it| output.contains(it))
     {
         Some(Expected::Full)
     } else {
