@@ -47,7 +47,7 @@ fn restore_and_recover(servers: &mut Servers) {
     let (_, count) = servers.summary(ASKED);
     servers.wait_for_answer(ASKED, "kv backup full.backup");
     servers.cluster.kill(LAGGING);
-    servers.wait_for_answer(ASKED, "rm -rf copy && cp -a kv-data/s3 copy");
+    servers.wait_for_answer(ASKED, "mkdir -p copy && cp -a kv-data/s3 copy");
     servers.start_server(LAGGING);
 
     let options = ["--id=s3", "--cluster-nodes=s3=127.0.0.1:1"];
