@@ -25,7 +25,46 @@ pub(super) const TESTS: &[(&str, Test)] = &[
         a_scripted_leader_continues_after_a_rejection,
     ),
     ("an_unanswered_request_is_recorded", an_unanswered_request_is_recorded),
+    ("elect_and_settle_work_with_a_disk", elect_and_settle_work_with_a_disk),
+    ("a_failing_script_names_its_line", a_failing_script_names_its_line),
 ];
+
+fn elect_and_settle_work_with_a_disk() -> anyhow::Result<()> {
+    for steps in [
+        "autosync\nelect s1 with s2\nsettle\npropose s1 a\nsettle\nexpect s1 commit=2\n\
+         elect s3 with s2\nexpect s3 role=leader term=2",
+        "elect s2 with s3\ncrash s3 keep=0\nrestart s3\nexpect s3 term=1 vote=s2",
+    ] {
+        let text = format!("durable\nreplicate\nservers s1 s2 s3\nreal s1 s2 s3\n{steps}\n");
+        let run = play("kit_with_a_disk", "Figure 2", None, &text);
+        ensure!(matches!(run.ending, Ending::Completed), "{steps}: {:?}", run.ending);
+    }
+    Ok(())
+}
+
+/// In the second script, a leader lacks a committed entry, so the judge stops the run.
+fn a_failing_script_names_its_line() -> anyhow::Result<()> {
+    let copy = std::env::temp_dir().join(format!("raftlab-lines-{}", std::process::id()));
+    let folder = copy.join("raft/tests/labs/mine");
+    fs::create_dir_all(&folder)?;
+    fs::write(copy.join("Cargo.lock"), "")?;
+    let start = "servers s1 s2 s3\nreal s1 s2 s3\n\n# A comment.\n";
+    fs::write(folder.join("a.script"), format!("{start}deliver s1->s2\ntimeout s1\n"))?;
+    let attack = "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\nreplicate\n\
+                  mode unsafe-no-joint\nelect s1 with s2\nsettle s1 s2 s3\n\
+                  change s1 voters=s1,s2,s3,s4,s5\nsettle s1 s4 s5\nelect s2 with s3\nsettle\n";
+    fs::write(folder.join("b.script"), attack)?;
+
+    let mut program = std::process::Command::new(std::env::current_exe()?);
+    program.arg("mine_").env("CARGO_MANIFEST_DIR", copy.join("raft"));
+    let output = program.env("RAFTLAB_TRACE_DIR", &copy).output()?;
+    fs::remove_dir_all(copy)?;
+    let output = String::from_utf8_lossy(&output.stdout);
+    for expected in ["a.script:5: deliver s1->s2\n", "b.script:10: elect s2 with s3\nRule L6 "] {
+        ensure!(output.contains(expected), "{expected} is missing in {output}");
+    }
+    Ok(())
+}
 
 /// Cargo rebuilds nothing in a copy that includes `target`.
 fn own_scripts_are_found_in_a_copied_checkout() -> anyhow::Result<()> {

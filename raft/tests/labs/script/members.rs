@@ -2,8 +2,9 @@
 //! messages with a single line.
 
 use super::message::Topic;
+use super::traffic::MAX_DELIVERIES;
 use super::world::{Packet, World};
-use raft::core::{ChangeError, Input, Membership, Role, Server, Timer, UnsafeMode};
+use raft::core::{ChangeError, Durability, Input, Membership, Role, Server, Timer, UnsafeMode};
 use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::collections::BTreeSet;
 
@@ -14,12 +15,12 @@ const MAX_ATTEMPTS: usize = 5;
 impl World {
     /// Makes `candidate` win an election using only the votes of `others`. Servers that are
     /// following a leader abandon it first.
-    pub(super) fn elect(&mut self, candidate: Server, others: &[Server]) -> ScenarioResult {
+    pub(super) async fn elect(&mut self, candidate: Server, others: &[Server]) -> ScenarioResult {
         for server in others.iter().chain([&candidate]) {
             self.require_running(*server)?;
         }
         for server in others {
-            self.abandon_leader(*server)?;
+            self.abandon_leader(*server).await?;
         }
         self.step_down(candidate)?;
         for _ in 0..MAX_ATTEMPTS {
@@ -33,12 +34,30 @@ impl World {
                         Topic::PreVote | Topic::Vote
                     )
             };
-            self.deliver_until(is_relevant, |world| world.is_leader(candidate))?;
-            if self.is_leader(candidate) {
-                return Ok(());
+            // Requests and votes are held back until they are on disk.
+            for _ in 0..MAX_DELIVERIES {
+                self.deliver_until(is_relevant, |world| world.is_leader(candidate))?;
+                if self.is_leader(candidate) {
+                    return Ok(());
+                }
+                if !self.sync_servers(&[others, &[candidate]].concat()).await {
+                    break;
+                }
             }
         }
         Err(self.election_failure(candidate, others))
+    }
+
+    /// In a script with `durable`, syncs these servers. Returns whether any had writes to sync.
+    async fn sync_servers(&mut self, servers: &[Server]) -> bool {
+        let mut has_synced = false;
+        for (server, real) in &mut self.real {
+            if self.config.durability == Durability::Real && servers.contains(server) {
+                has_synced |= real.unsynced() > 0;
+                real.sync(None, &mut self.packets).await;
+            }
+        }
+        has_synced
     }
 
     fn is_leader(&self, server: Server) -> bool {
@@ -58,12 +77,14 @@ impl World {
 
     /// Makes a server abandon its leader, or step down if it is the leader, so that it is free to
     /// vote.
-    fn abandon_leader(&mut self, server: Server) -> ScenarioResult {
+    async fn abandon_leader(&mut self, server: Server) -> ScenarioResult {
         self.step_down(server)?;
         let is_follower = |world: &World| world.real[&server].core.state().leader_id.is_some();
         if is_follower(self) {
+            self.sync_servers(&[server]).await;
             let before = self.packets.len();
             self.timeout(server, Timer::Election)?;
+            self.sync_servers(&[server]).await;
             // The server sends its own pre-vote requests. Drop them.
             self.packets.truncate(before);
         }

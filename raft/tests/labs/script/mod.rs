@@ -21,7 +21,7 @@
 //! disk s2 term=1 log=1                    the log of a scripted server
 //! replicate                               the servers have a log (without this line: lab 2A)
 //! durable                                 writes become durable only by `sync` (without this line: immediately)
-//! autosync                                … or after each line, and whenever an exchange waits for them
+//! autosync                                … or after each line, and whenever `exchange` or `settle` waits for them
 //! skip_redundant                          repeated writes need no `sync`; repeated requests for a vote are lost
 //! max_entries 1                           the maximum number of entries in an AppendEntries message
 //! max_chunk 512                           the maximum number of snapshot bytes in an InstallSnapshot message
@@ -62,7 +62,7 @@
 //!
 //! propose s1 x                            the service proposes the command x
 //! snapshot s1 3 abc                       the service provides a snapshot of its state at index 3
-//! elect s1 with s2 s3                     s1 becomes the leader with these votes; takes all necessary steps
+//! elect s1 with s2 s3                     s1 becomes the leader with these votes; takes all necessary steps and syncs
 //! change s1 voters=s1,s2,s3 learners=s4   request this configuration from the leader s1
 //! transfer s1 s2                          request a leadership transfer from the leader s1 to s2
 //!

@@ -223,8 +223,15 @@ impl World {
             Step::Heal(links) => self.set_cut(*links, false),
             Step::DeliverAll(link) => self.deliver_all(link),
             Step::DropAll(link) => self.packets.retain(|packet| !packet.matches(link)),
-            Step::Settle(servers) => self.settle(servers)?,
-            Step::Elect(candidate, others) => self.elect(*candidate, others)?,
+            Step::Settle(servers) => {
+                for _ in 0..MAX_DELIVERIES {
+                    self.settle(servers)?;
+                    if !self.sync_automatically().await {
+                        break;
+                    }
+                }
+            }
+            Step::Elect(candidate, others) => self.elect(*candidate, others).await?,
             Step::Change(leader, members) => self.change(*leader, members)?,
             Step::Transfer(leader, to) => {
                 self.send_admin_request(*leader, Input::Transfer { id: 0, to: Some(*to) })?
