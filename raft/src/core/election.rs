@@ -329,6 +329,7 @@ impl Core {
 
 /// Your own fields, which every part of the core reaches as `self.own`. Declare them `pub(super)`.
 /// They start with their default values, also after a crash. `guided.rs` is not graded, so fields
-/// that you add there are lost.
+/// that you add there are lost. Tests hash the core, so use `BTreeMap` and `BTreeSet`: `HashMap`
+/// and `HashSet` do not implement `Hash`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OwnState {}
