@@ -45,6 +45,13 @@ pub enum Command {
                       do not or cannot be tested, 2 if no archive was written."
     )]
     Submit(SubmitArguments),
+    /// Restore the stubs of one part, and keep a copy of your work.
+    #[command(
+        after_help = "Each file is first copied to FILE.1.bak, or the next free number. In a file \
+                      that several parts share, only this part's functions are replaced.\n\n\
+                      Example:\n  cargo labs reset lab2a"
+    )]
+    Reset(ResetArguments),
     /// Play a classic Raft scenario, first with a faulty implementation, then with a correct one.
     #[command(after_help = "Examples:\n  cargo labs demo\n  cargo labs demo figure8")]
     Demo(DemoArguments),
@@ -161,6 +168,14 @@ pub struct SubmitArguments {
     /// The archive to write [default: target/submission.zip].
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
+}
+
+/// Arguments of `reset`.
+#[derive(Debug, Args)]
+pub struct ResetArguments {
+    /// The part to start again, for example lab2a.
+    #[arg(value_name = "PART")]
+    pub part: String,
 }
 
 /// Arguments of `new`.

@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory, FromArgMatches};
 
 /// The groups and their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Write code", &["progress", "hint", "watch", "run", "submit"]),
+    ("Write code", &["progress", "hint", "watch", "run", "submit", "reset"]),
     ("Debug failures", &["replay", "stress", "shrink", "play"]),
     ("Learn how Raft works", &["step", "quiz", "hunt", "demo", "explore"]),
     ("Build your own protocol", &["new"]),

@@ -28,6 +28,8 @@ pub mod play;
 pub mod points;
 pub mod progress;
 pub mod replay;
+pub mod reset;
+mod results;
 pub mod run;
 pub mod sharing;
 pub mod shrink;

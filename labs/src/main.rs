@@ -2,7 +2,7 @@
 
 use labs::cli::Command;
 use labs::many_seeds::{soak, stress};
-use labs::{add_tests, help, hint, new, progress, submit, watch};
+use labs::{add_tests, help, hint, new, progress, reset, submit, watch};
 use labs::{demo, doctor, error, explore, play, replay, run, shrink, starter, step, upgrade};
 use std::process::ExitCode;
 
@@ -14,6 +14,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => watch::main(&arguments),
         Command::Run(arguments) => run::main(&arguments),
         Command::Submit(arguments) => submit::main(&arguments),
+        Command::Reset(arguments) => reset::main(&arguments),
         Command::Demo(arguments) => demo::main(&arguments),
         Command::Replay(arguments) => replay::main(&arguments),
         Command::Stress(arguments) => stress::main(&arguments),

@@ -3,10 +3,12 @@
 use crate::cli::ReplayArguments;
 use crate::error::CliError;
 use crate::layout::{paragraph, row};
+use crate::results;
 use crate::run::{self, Suite};
 use crate::shrink::{self, Schedule};
-use crate::table;
+use crate::table::{self, Row};
 use crate::targets::{Request, Seeds, Traces, Workspace};
+use scenario::last_result::{ExplainedResult, built_ms};
 use scenario::line::{CauseKind, Listed, RunLine, RunVerdict};
 use scenario::shell_word;
 use std::path::{Path, PathBuf};
@@ -49,7 +51,43 @@ fn replay_seed(
     let result = results.pop().ok_or_else(|| {
         CliError::failed("the test program returned no result. This is a bug in the kit")
     })?;
-    Ok(print_result(suite, &result))
+    let code = print_result(suite, &result);
+    // A program that the user has named may have been built from other code.
+    if arguments.binary.is_none() {
+        record(&Workspace::current()?, suite, result);
+    }
+    Ok(code)
+}
+
+/// Records the result, and summarizes the known failures of its part. The summary goes to standard
+/// error, because it depends on earlier commands.
+fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
+    let Some(scenario) = suite.scenarios.iter().find(|listed| listed.name == run.scenario) else {
+        return;
+    };
+    let directory = workspace.results_directory();
+    let failures_in_part = || {
+        let mut last = ExplainedResult::load_all(&directory);
+        let in_part = suite.scenarios.iter().filter(|other| other.part == scenario.part);
+        let results = in_part.filter_map(|other| last.remove(&other.name));
+        Vec::from_iter(results.filter(|last| last.result.failed.is_some()))
+    };
+    let is_current = |last: &ExplainedResult| last.result.built_ms == built_ms(suite.binary.path());
+
+    if run.verdict == RunVerdict::Pass && !failures_in_part().iter().all(is_current) {
+        let part = &scenario.part;
+        eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}");
+    }
+    results::record(
+        &directory,
+        &suite.binary,
+        [&Row { scenario: scenario.clone(), runs: vec![run] }],
+    );
+
+    let failures = failures_in_part();
+    let current = failures.iter().filter(|last| is_current(last));
+    let runs = current.filter_map(|last| last.run.as_ref()).collect();
+    eprint!("{}", results::summary(&workspace.root, runs));
 }
 
 /// Replays a shrunk run.

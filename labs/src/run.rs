@@ -7,9 +7,9 @@ use crate::layout::paragraph;
 use crate::student_files::StudentFiles;
 use crate::table::{self, Row};
 use crate::targets::{Binary, Request, Seeds, Traces, Workspace, results_directory};
-use crate::{forbidden, hint_files, suggest};
+use crate::{forbidden, hint_files, results, suggest};
 use indicatif::{ProgressBar, ProgressStyle};
-use scenario::last_result::{LastResult, SEEDS, built_ms};
+use scenario::last_result::SEEDS;
 use scenario::line::{Line, Listed, PlantedLine, RunLine};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -53,10 +53,11 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         let runs = rows.iter().map(|row| row.runs.len() as u64).sum();
         println!("{}", Line::End { runs }.to_json());
     } else {
-        print!("{}", render_results(&rows));
+        print!("{}", render_results(&workspace.root, &rows));
         if let Some(note) = forbidden::note(&workspace.root) {
             print!("\n{note}");
         }
+        print!("{}", results::summary(&workspace.root, results::failures(&workspace.root, &rows)));
         // A user who selects individual labs has already seen a failure report.
         let runs_everything = arguments.labs.is_empty() && arguments.seed.is_none();
         if passed && runs_everything && !arguments.no_plant {
@@ -82,25 +83,8 @@ pub(crate) fn run_quietly(workspace: &Workspace, labs: &[String]) -> Result<(), 
 pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
     for Selection { suite, scenarios } in selected {
         let directory = results_directory(&suite.binary.target());
-        let built_ms = built_ms(suite.binary.path());
-        for row in rows
-            .iter()
-            .filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
-        {
-            let failure = row.failures().next();
-            let has_enough_runs = !row.scenario.seeded || row.runs.len() as u64 >= SEEDS;
-            if failure.is_some() || has_enough_runs && !row.runs.is_empty() {
-                let last = LastResult {
-                    scenario: row.scenario.name.clone(),
-                    failed: failure.map(|run| run.seed),
-                    built_ms,
-                };
-                let cause = failure.and_then(|run| run.cause.clone());
-                let last = last.explained(cause, failure.and_then(|run| run.key.clone()));
-                // Ignore errors: the result has already been printed.
-                let _ = last.save(&directory);
-            }
-        }
+        let rows = rows.iter().filter(|row| scenarios.contains(&row.scenario));
+        results::record(&directory, &suite.binary, rows);
     }
 }
 
@@ -294,31 +278,34 @@ pub fn wrap_report(report: &str) -> String {
     if report.contains('\n') { report.to_owned() } else { paragraph(report, "", "") }
 }
 
-/// Renders the table, the report for each scenario's first failing seed, and the totals.
-pub fn render_results(rows: &[Row]) -> String {
+/// Renders the table, one report, a line for each other failure, and the totals. `root` is the
+/// workspace root.
+pub fn render_results(root: &Path, rows: &[Row]) -> String {
     let mut out = table::render(rows);
     // A stub is reported in one line. It often blocks many scenarios, so the line is printed only
     // once.
     let mut stubs: Vec<(&str, Vec<&str>)> = Vec::new();
-    for row in rows {
-        let mut failures = row.failures();
-        let Some(first) = failures.next() else { continue };
+    let mut reported: Vec<(&RunLine, &str)> = Vec::new();
+    for run in results::failures(root, rows) {
         let missing = "the test failed, but its report is missing. This is a bug in the kit";
-        let report = first.report.as_deref().unwrap_or(missing).trim_end();
-        if !report.contains('\n') {
-            let name = row.scenario.name.as_str();
-            match stubs.iter_mut().find(|(other, _)| *other == report) {
-                Some((_, names)) => names.push(name),
-                None => stubs.push((report, vec![name])),
-            }
-            continue;
+        let report = run.report.as_deref().unwrap_or(missing).trim_end();
+        if report.contains('\n') {
+            reported.push((run, report));
+        } else if let Some((_, names)) = stubs.iter_mut().find(|(other, _)| *other == report) {
+            names.push(&run.scenario);
+        } else {
+            stubs.push((report, vec![&run.scenario]));
         }
-        out.push_str(&format!("\n{report}\n"));
-        let other_seeds: Vec<u64> = failures.map(|run| run.seed).collect();
-        if !other_seeds.is_empty() {
-            let seeds = if other_seeds.len() == 1 { "seed" } else { "seeds" };
-            let text = format!("also fails with {seeds} {}", table::abbreviate_seeds(&other_seeds));
-            out.push_str(&format!("{}\n", paragraph(&text, "  ", "    ")));
+    }
+
+    // One bug often fails many tests, and each report takes a screen.
+    if let Some(((first, report), others)) = reported.split_first() {
+        out.push_str(&format!("\n{report}\n{}", describe_other_seeds(rows, first)));
+        if !others.is_empty() {
+            out.push_str("\nTo see the other reports:\n");
+        }
+        for (run, _) in others {
+            out.push_str(&format!("  {}\n", scenario::summary::replay_command(run)));
         }
     }
     for (report, names) in stubs {
@@ -327,6 +314,18 @@ pub fn render_results(rows: &[Row]) -> String {
     }
     out.push_str(&format!("\n{}\n", table::totals(rows)));
     out
+}
+
+/// Lists the seeds that fail in addition to a test's first failing one, if there are any.
+fn describe_other_seeds(rows: &[Row], first: &RunLine) -> String {
+    let failures = rows.iter().flat_map(Row::failures).filter(|run| run.scenario == first.scenario);
+    let seeds: Vec<u64> = failures.skip(1).map(|run| run.seed).collect();
+    if seeds.is_empty() {
+        return String::new();
+    }
+    let noun = if seeds.len() == 1 { "seed" } else { "seeds" };
+    let text = format!("also fails with {noun} {}", table::abbreviate_seeds(&seeds));
+    paragraph(&text, "  ", "    ") + "\n"
 }
 
 /// Demonstrates that violations are detected: the test program plants one in a trace and checks

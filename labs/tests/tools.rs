@@ -1,6 +1,7 @@
 //! The tests that need git.
 
 mod files;
+mod reset;
 mod submit;
 mod upgrade;
 
@@ -10,6 +11,8 @@ fn main() -> std::process::ExitCode {
         files::an_unreadable_checkout_is_an_error,
         files::private_files_are_left_out_whatever_git_knows,
         files::no_source_text_adds_a_file_that_it_does_not_name,
+        reset::only_the_part_is_restored_and_the_work_is_kept,
+        reset::nothing_changes_unless_every_stub_can_be_restored,
         submit::work_that_is_not_graded_is_named,
         submit::the_kit_is_restored_from_git_or_not_at_all,
         submit::uncommitted_and_unpushed_work_is_named,

@@ -1,18 +1,19 @@
-//! The result of each scenario's last run, for `cargo labs progress`, `hint` and `watch`.
+//! The result of each scenario's last run. `cargo test` and `cargo labs run`, `replay`, `watch` and
+//! `submit` update it, and `progress` and `hint` read it. No grade depends on it.
 //!
 //! Each scenario has its own small file, so that `cargo test` and `cargo labs` show the same
 //! results, and concurrent tests need no lock. Rejected: a single file for all results; parsing the
 //! output of the tests.
 //!
 //! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it
-//! failed with any seed.
+//! failed with any seed. Once that seed passes, the failure is forgotten.
 
-use crate::line::Cause;
+use crate::line::{Cause, RunLine};
 use labrpc::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 /// Default number of seeds per scenario.
@@ -54,12 +55,58 @@ pub struct ExplainedResult {
     /// See [`RunLine::key`](crate::line::RunLine::key).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// The run that failed, with its report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<RunLine>,
+}
+
+/// Records a failed run of the program that was built at `built_ms`. `directory` is the trace
+/// directory.
+///
+/// # Errors
+/// Returns an error if the file cannot be written.
+pub fn record_failure(directory: &Path, built_ms: u64, run: &RunLine) -> io::Result<()> {
+    let result = LastResult { scenario: run.scenario.clone(), failed: Some(run.seed), built_ms };
+    let explained = result.explained(run.cause.clone(), run.key.clone());
+    ExplainedResult { run: Some(run.clone()), ..explained }.save(directory)
+}
+
+/// Records that a scenario has passed with these seeds, and failed with none.
+///
+/// # Errors
+/// Returns an error if the file cannot be written or deleted.
+pub fn record_passes(
+    directory: &Path,
+    built_ms: u64,
+    scenario: &str,
+    is_seeded: bool,
+    seeds: &[u64],
+) -> io::Result<()> {
+    let required = if is_seeded { SEEDS } else { 1 };
+    if seeds.len() as u64 >= required {
+        return LastResult { scenario: scenario.to_owned(), failed: None, built_ms }
+            .save(directory);
+    }
+
+    // Fewer seeds do not show that the scenario passes, but can show that its failure is fixed.
+    let path = path(directory, scenario);
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let failed =
+        serde_json::from_str::<ExplainedResult>(&text).ok().and_then(|last| last.result.failed);
+    if failed.is_some_and(|seed| seeds.contains(&seed)) {
+        std::fs::remove_file(path)?;
+    }
+    Ok(())
+}
+
+fn path(directory: &Path, scenario: &str) -> PathBuf {
+    directory.join(DIRECTORY).join(format!("{scenario}.json"))
 }
 
 impl LastResult {
     /// Adds the cause of the failure and its key.
     pub fn explained(self, cause: Option<Cause>, key: Option<String>) -> ExplainedResult {
-        ExplainedResult { result: self, cause, key }
+        ExplainedResult { result: self, cause, key, run: None }
     }
 
     /// Like [`ExplainedResult::save`], without a cause.
@@ -83,9 +130,8 @@ impl ExplainedResult {
     /// # Errors
     /// Returns an error if the file cannot be written. The previous result is then preserved.
     pub fn save(&self, directory: &Path) -> io::Result<()> {
-        let results_dir = directory.join(DIRECTORY);
-        std::fs::create_dir_all(&results_dir)?;
-        let path = results_dir.join(format!("{}.json", self.result.scenario));
+        std::fs::create_dir_all(directory.join(DIRECTORY))?;
+        let path = path(directory, &self.result.scenario);
         let options = atomic::Options { is_private: false, is_shared: true };
         atomic::write(&path, &serde_json::to_vec(self)?, options)
     }

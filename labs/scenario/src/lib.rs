@@ -21,9 +21,11 @@
 //! This crate contains nothing specific to Raft or the key/value service, and no verdict depends on
 //! a real clock.
 
+mod book_order;
 mod endless_loops;
 mod event_table;
 mod failure_key;
+mod filters;
 mod guarantee;
 mod guard;
 mod hash_order;
@@ -49,7 +51,7 @@ mod scenario;
 mod server_states;
 mod shrink;
 mod student_log;
-mod summary;
+pub mod summary;
 mod supervisor;
 mod text;
 mod thread_errors;
@@ -62,10 +64,12 @@ mod watchdog;
 mod world;
 
 use anyhow::anyhow;
+use filters::CommandLine;
 use no_match::NoMatch;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
+pub use book_order::sort_in_book_order;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
 pub use line::ExplorationProgress;
@@ -174,25 +178,32 @@ fn run_command_line(
         output::reserve_stdout();
         return machine::exit_code(machine::main(scenarios, tools, rest));
     }
-    let arguments = trials::arguments();
-    let names = scenarios
-        .iter()
-        .map(|scenario| scenario.name)
-        .chain(extra_tests.iter().map(|(name, _)| name.as_str()));
-    if let Some(NoMatch { message, is_error }) =
-        trials::unmatched_filter(&arguments, names).and_then(no_match::explain)
-    {
-        eprintln!("{}: {message}", if is_error { "error" } else { "note" });
-        return if is_error {
-            supervisor::FAILURE_EXIT_CODE
-        } else {
-            trials::main(&arguments, &[], Vec::new())
-        };
+    let command_line = CommandLine::parse();
+    let names = scenarios.iter().map(|scenario| scenario.name);
+    let names: Vec<&str> = names.chain(extra_tests.iter().map(|(name, _)| name.as_str())).collect();
+    let unmatched = command_line.unmatched_filters(&names);
+    let selects_nothing = unmatched.len() == command_line.filters.len();
+    let arguments = command_line.to_arguments(&names);
+
+    let problems: Vec<NoMatch> = unmatched.into_iter().filter_map(no_match::explain).collect();
+    let report_problems = |label: &str| {
+        for problem in &problems {
+            eprintln!("{label}: {}", problem.message);
+        }
+    };
+    if selects_nothing && !problems.is_empty() {
+        if problems.iter().all(|problem| problem.is_error) {
+            report_problems("error");
+            return supervisor::FAILURE_EXIT_CODE;
+        }
+        report_problems("note");
+        return trials::main(&arguments, &[], Vec::new());
     }
     if scenarios.is_empty() || arguments.list {
         return trials::main(&arguments, scenarios, extra_tests);
     }
     supervisor::supervise(|| {
+        report_problems("note");
         last_program::save_running();
         if let Some(PlatformLimits { missing, remedy }) = platform_limits(std::env::consts::OS) {
             eprintln!("note: {missing}\nhelp: {remedy}");

@@ -1,26 +1,17 @@
-//! The last screen of `cargo test` when several tests fail: the report to start with.
+//! The last screen when several tests fail: the report to start with. `cargo test` and the commands
+//! of `cargo labs` share it.
 //!
 //! One bug often fails many tests, and most of them see only a distant symptom, such as a cluster
-//! without a leader. Their reports would push the one that names the cause off the screen.
+//! without a leader. The first one in the book's order depends on the least code.
 
-use crate::judged_run::JudgedRun;
-use crate::line::CauseKind;
+use crate::book_order::sort_in_book_order;
+use crate::line::{CauseKind, RunLine};
 use crate::report::{append_row, append_unwrapped_row};
-use crate::scenario::Scenario;
-use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
 
 /// The number of other reports that the summary mentions.
 const MAX_OTHERS: usize = 3;
-
-/// A failed test.
-pub(crate) struct FailedTest {
-    scenario: Scenario,
-    seed: u64,
-    /// See [`RunLine::key`](crate::line::RunLine::key).
-    key: String,
-    evidence: Evidence,
-    pub(crate) report: String,
-}
 
 /// How close a report is to the faulty code, from closest to farthest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,69 +24,71 @@ enum Evidence {
     Symptom,
 }
 
-impl FailedTest {
-    pub(crate) fn new(scenario: &Scenario, seed: u64, run: JudgedRun) -> FailedTest {
-        let evidence = match run.cause.map(|cause| cause.kind) {
-            Some(
-                CauseKind::NotImplemented
-                | CauseKind::Panic
-                | CauseKind::Misused
-                | CauseKind::Stuck,
-            ) => Evidence::Line,
-            Some(CauseKind::Rule) => Evidence::Step,
-            Some(CauseKind::Expectation) if !scenario.seeded => Evidence::Step,
-            _ => Evidence::Symptom,
-        };
-        let key = run.key.unwrap_or_default();
-        FailedTest { scenario: *scenario, seed, key, evidence, report: run.report }
-    }
+/// Returns the summary of these runs, one for each failed test. It is empty unless there are
+/// several, because a single report is on the last screen already. `root` is the workspace root.
+pub fn render(root: &Path, mut failures: Vec<&RunLine>) -> String {
+    sort_in_book_order(root, &mut failures, |run| &run.scenario);
+    let [first, _, ..] = failures[..] else { return String::new() };
+    let count = failures.len();
+    let (alike, mut others): (Vec<&RunLine>, Vec<&RunLine>) =
+        failures.into_iter().partition(|run| run.key == first.key);
 
-    /// Returns the rows of the report that say what happened and what should have happened.
-    fn explanation(&self) -> String {
-        // After the title, the first row says what the test tried.
-        let lines = self.report.lines().skip(2);
-        let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
-        let rows = lines.take_while(|line| !line.is_empty() && !line.starts_with("  replay"));
-        let mut text: String = rows.map(|row| format!("{row}\n")).collect();
-        if text.is_empty() {
-            append_row(&mut text, "happened", self.report.lines().next().unwrap_or_default());
-        }
-        text
-    }
-}
-
-/// Returns the summary. It is empty unless several tests have failed.
-pub(crate) fn render(failures: &[FailedTest]) -> String {
-    if failures.len() < 2 {
-        return String::new();
-    }
-    let count_like =
-        |test: &FailedTest| failures.iter().filter(|other| other.key == test.key).count();
-    // Later parts build on earlier ones, and a script has fewer steps than a simulated run.
-    let mut tests: Vec<&FailedTest> = failures.iter().collect();
-    tests.sort_by_key(|test| {
-        let Scenario { part, seeded, name, .. } = test.scenario;
-        (part, test.evidence, Reverse(count_like(test)), seeded, name)
-    });
-    let mut keys = std::collections::BTreeSet::new();
-    tests.retain(|test| keys.insert(&test.key));
-
-    let (first, others) = (tests[0], &tests[1..]);
-    let name = first.scenario.name;
-    let mut out = match count_like(first) {
-        _ if others.is_empty() => format!("All {} failures are alike", failures.len()),
-        1 => format!("{} tests failed", failures.len()),
-        count => format!("{} tests failed, {count} of them alike", failures.len()),
+    let mut out = match alike.len() {
+        _ if others.is_empty() => format!("All {count} failures are alike"),
+        1 => format!("{count} tests failed"),
+        alike => format!("{count} tests failed, {alike} of them alike"),
     };
-    out.push_str(&format!(". Start with {name}:\n\n{}", first.explanation()));
-    append_unwrapped_row(&mut out, "replay", &format!("cargo labs replay {name} {}", first.seed));
+    out.push_str(&format!(". Start with {}:\n\n{}", first.scenario, explanation(first)));
+    append_unwrapped_row(&mut out, "replay", &replay_command(first));
 
+    // One report for each other cause, starting with those that are closest to the faulty code.
+    let mut keys = BTreeSet::new();
+    others.retain(|run| keys.insert(run.key.clone()));
+    others.sort_by_cached_key(|run| evidence(run));
     if !others.is_empty() {
         let mut names: Vec<&str> =
-            others.iter().take(MAX_OTHERS).map(|test| test.scenario.name).collect();
+            others.iter().take(MAX_OTHERS).map(|run| run.scenario.as_str()).collect();
         names.extend((others.len() > MAX_OTHERS).then_some("and others"));
         let text = format!("Other reports, which may have the same cause: {}.", names.join(", "));
         append_row(&mut out, "then", &text);
     }
-    out + "\n"
+    out
+}
+
+/// Returns the command that reproduces a failed run, with the options that its report gives.
+pub fn replay_command(run: &RunLine) -> String {
+    match row(run, "replay") {
+        Some(command) => command.to_owned(),
+        None => format!("cargo labs replay {} {}", run.scenario, run.seed),
+    }
+}
+
+/// Returns the first line of a report's row.
+fn row<'a>(run: &'a RunLine, label: &str) -> Option<&'a str> {
+    let prefix = format!("  {label}  ");
+    run.report.as_deref()?.lines().find_map(|line| Some(line.strip_prefix(&prefix)?.trim()))
+}
+
+fn evidence(run: &RunLine) -> Evidence {
+    use CauseKind::{Expectation, Misused, NotImplemented, Panic, Rule, Stuck};
+    match run.cause.as_ref().map(|cause| cause.kind) {
+        Some(NotImplemented | Panic | Misused | Stuck) => Evidence::Line,
+        Some(Rule) => Evidence::Step,
+        Some(Expectation) if row(run, "script").is_some() => Evidence::Step,
+        _ => Evidence::Symptom,
+    }
+}
+
+/// Returns the rows of the report that say what happened and what should have happened.
+fn explanation(run: &RunLine) -> String {
+    let report = run.report.as_deref().unwrap_or_default();
+    // After the title, the first row says what the test tried.
+    let lines = report.lines().skip(2);
+    let lines = lines.skip_while(|line| line.starts_with("  tried") || line.starts_with("   "));
+    let rows = lines.take_while(|line| !line.is_empty() && !line.starts_with("  replay"));
+    let mut text: String = rows.map(|row| format!("{row}\n")).collect();
+    if text.is_empty() {
+        append_row(&mut text, "happened", report.lines().next().unwrap_or_default());
+    }
+    text
 }

@@ -1,12 +1,11 @@
 //! The default mode: every scenario is a test for `cargo test` and cargo-nextest.
 
 use crate::judged_run::{JudgedRun, RepeatPolicy, TracePolicy, run_and_judge};
-use crate::last_result::{self, LastResult, SEEDS};
-use crate::line::RunVerdict;
+use crate::last_result::{self, SEEDS};
+use crate::line::{RunLine, RunVerdict};
 use crate::scenario::Scenario;
-use crate::summary::{self, FailedTest};
 use crate::supervisor::{self, FAILURE_EXIT_CODE};
-use crate::{output, trace_file};
+use crate::{output, summary, trace_file};
 use anyhow::{anyhow, bail};
 use libtest_mimic::{Arguments, Failed, FormatSetting, Trial};
 use std::env::VarError;
@@ -40,11 +39,6 @@ impl Seeds {
         }
     }
 
-    /// Returns whether passing with these seeds is enough for the scenario to count as passed.
-    fn are_sufficient(self, scenario: &Scenario) -> bool {
-        !scenario.seeded || matches!(self, Seeds::UpTo(count) if count >= SEEDS)
-    }
-
     /// Returns whether to repeat a passing run. Only the first seed is repeated, because code that
     /// reads a clock is nondeterministic whatever the seed. Scripts are not repeated: some spend
     /// seconds exploring, and the lab's other scenarios run the same code.
@@ -55,29 +49,6 @@ impl Seeds {
             RepeatPolicy::Failing
         }
     }
-}
-
-/// Parses the command line. Exits on `--help` or invalid arguments.
-pub(crate) fn arguments() -> Arguments {
-    // libtest also accepts both spellings.
-    let normalize =
-        |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
-    let mut arguments = Arguments::from_iter(std::env::args_os().map(normalize));
-    for name in arguments.filter.iter_mut().chain(&mut arguments.skip) {
-        *name = crate::current_name(name).to_owned();
-    }
-    arguments
-}
-
-/// Returns the filter on the command line if it selects none of these tests.
-pub(crate) fn unmatched_filter<'a>(
-    arguments: &Arguments,
-    mut names: impl Iterator<Item = &'a str>,
-) -> Option<&str> {
-    let filter = arguments.filter.as_deref().filter(|_| !arguments.list)?;
-    let is_selected =
-        |name: &str| if arguments.exact { name == filter } else { name.contains(filter) };
-    (!names.any(is_selected)).then_some(filter)
 }
 
 /// Runs the selected tests.
@@ -104,7 +75,7 @@ pub(crate) fn main(
             let Some(failure) = first_failure(&scenario, seeds).map_err(to_failure)? else {
                 return Ok(());
             };
-            let report = Failed::from(&failure.report);
+            let report = Failed::from(failure.report.as_deref().unwrap_or_default());
             failures.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
             Err(report)
         })
@@ -115,43 +86,37 @@ pub(crate) fn main(
     });
     let results = libtest_mimic::run(arguments, scenarios.chain(extra_tests).collect());
     if arguments.format != Some(FormatSetting::Json) {
-        let summary = summary::render(&failures.lock().unwrap_or_else(PoisonError::into_inner));
-        // If standard output is closed, there is no reader.
-        let _ = std::io::stdout().write_all(summary.as_bytes());
+        let failures = failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let summary = summary::render(raftlab_cargo::workspace_root(), failures.iter().collect());
+        if !summary.is_empty() {
+            // If standard output is closed, there is no reader.
+            let _ = writeln!(std::io::stdout(), "{summary}");
+        }
     }
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
-/// Runs the scenario with each seed until one fails, and returns that failure.
-fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<FailedTest>> {
-    let traces = TracePolicy::Failing(trace_file::directory());
+/// Runs the scenario with each seed until one fails, records the result, and returns that failure.
+fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<RunLine>> {
+    let directory = trace_file::directory();
+    let traces = TracePolicy::Failing(directory.clone());
+    let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
+    let mut passed = Vec::new();
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
         let judged_run = supervisor::track_test(scenario.name, Some(seed), run);
         write_hash(scenario, seed, &judged_run)?;
         if judged_run.verdict != RunVerdict::Pass {
-            save_result(scenario, Some((seed, &judged_run)));
-            return Ok(Some(FailedTest::new(scenario, seed, judged_run)));
+            let failure = judged_run.into_line(scenario, seed, false);
+            // The test's result stands even if it cannot be recorded, here and below.
+            let _ = last_result::record_failure(&directory, built_ms, &failure);
+            return Ok(Some(failure));
         }
+        passed.push(seed);
     }
-    if seeds.are_sufficient(scenario) {
-        save_result(scenario, None);
-    }
+    let _ =
+        last_result::record_passes(&directory, built_ms, scenario.name, scenario.seeded, &passed);
     Ok(None)
-}
-
-/// Saves the scenario's result for `cargo labs progress`.
-fn save_result(scenario: &Scenario, failure: Option<(u64, &JudgedRun)>) {
-    let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
-    let last = LastResult {
-        scenario: scenario.name.to_owned(),
-        failed: failure.map(|(seed, _)| seed),
-        built_ms,
-    };
-    let (cause, key) = failure.map(|(_, run)| (run.cause.clone(), run.key.clone())).unzip();
-    let last = last.explained(cause.flatten(), key.flatten());
-    // The test result stands even if it cannot be saved.
-    let _ = last.save(&trace_file::directory());
 }
 
 /// Appends the scenario, the seed, the number of events and the trace hash to the file named by

@@ -35,7 +35,7 @@ pub struct PartProgress {
     pub is_provided: bool,
     /// The functions to write, in the recommended order.
     pub functions: Vec<Function>,
-    /// Its tests.
+    /// Its tests, in the book's order.
     pub tests: Vec<Test>,
 }
 
@@ -216,6 +216,7 @@ impl Course {
                 tests: tests(part, &hints, &scenarios, &last),
             };
             progress.tests.retain(|test| !syllabus.dropped.contains(&test.name));
+            scenario::sort_in_book_order(root, &mut progress.tests, |test| &test.name);
             Ok(progress.without_impossible_results().without_blocked_tests())
         });
         Ok(Course { parts: parts.collect::<Result<_, CliError>>()?, syllabus })

@@ -373,7 +373,7 @@ impl Shared {
                 continue;
             }
             sources.settle();
-            let build_result = build::build(&self.workspace, &tests);
+            let build_result = build::build(&self.workspace, &tests, |_| {});
             let mut code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
             code.error = match build_result {
                 Ok(build::Build::Succeeded(mut programs)) => {

@@ -16,6 +16,7 @@ use crate::cli::SubmitArguments;
 use crate::error::CliError;
 use crate::graded;
 use crate::layout::paragraph;
+use crate::results::summary;
 use crate::syllabus::Syllabus;
 use crate::targets::{self, Workspace};
 use anyhow::Context;
@@ -45,8 +46,9 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
 
     let first_fresh = syllabus.seed_count() + RandomState::new().hash_one(()) % 1_000_000;
     let fresh = first_fresh..first_fresh.saturating_add(arguments.fresh_seeds);
+    let results_dir = workspace.results_directory();
     let outcome = build::build(&workspace, &tree, &parts)
-        .and_then(|built| runs::run(&built, &tree.list, &syllabus, &parts, fresh));
+        .and_then(|built| runs::run(&built, &tree.list, &syllabus, &parts, fresh, &results_dir));
     if let Ok(results) = &outcome {
         println!("{}", report::render(results));
     }
@@ -63,7 +65,9 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
         Some(sentence) => println!("Nothing was uploaded. {sentence}"),
         None => println!("Nothing was uploaded: your instructor says where to hand it in."),
     }
-    Ok(ExitCode::from(u8::from(!outcome?.has_full_points())))
+    let results = outcome?;
+    print!("{}", summary(&workspace.root, results.counted_failures()));
+    Ok(ExitCode::from(u8::from(!results.has_full_points())))
 }
 
 /// Returns the parts to test. By default, these are the grader's, and the optional ones that the

@@ -76,7 +76,7 @@ impl StarterTree {
     }
 
     /// Returns a file as it was handed out, or `None` if neither the tree nor git provides it.
-    pub(super) fn original(&self, path: &str) -> Option<Vec<u8>> {
+    pub(crate) fn original(&self, path: &str) -> Option<Vec<u8>> {
         find_original(&self.root, &self.record, &self.current, path).ok()?
     }
 
@@ -138,6 +138,15 @@ fn find_original(
     if has_hash(current.get(path), hash) {
         return Ok(current.get(path).cloned());
     }
+    find_in_history(root, path, |bytes| has_hash(Some(bytes), hash))
+}
+
+/// Returns the oldest committed version of a file that `is_wanted` accepts.
+pub(crate) fn find_in_history(
+    root: &Path,
+    path: &str,
+    is_wanted: impl Fn(&Vec<u8>) -> bool,
+) -> anyhow::Result<Option<Vec<u8>>> {
     if !in_checkout(root) {
         return Ok(None);
     }
@@ -153,7 +162,7 @@ fn find_original(
         let text = git.run(&["cat-file", "blob", &format!("{commit}:./{path}")])?;
         // `Git::run` removes the final line breaks.
         let versions = ["\n", "", "\n\n"].map(|end| format!("{text}{end}").into_bytes());
-        if let Some(original) = versions.into_iter().find(|bytes| has_hash(Some(bytes), hash)) {
+        if let Some(original) = versions.into_iter().find(&is_wanted) {
             return Ok(Some(original));
         }
     }

@@ -3,6 +3,7 @@
 use crate::cargo;
 use crate::error::CliError;
 use crate::targets::{Binary, Workspace};
+use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 /// The maximum number of errors to show after the first, one line each.
@@ -15,20 +16,41 @@ pub(crate) enum Build {
     Failed(String),
 }
 
-/// Builds the test programs that contain these tests or parts.
-pub(crate) fn build(workspace: &Workspace, tests: &[String]) -> Result<Build, CliError> {
+/// Builds the test programs that contain these tests or parts. `on_status` receives Cargo's
+/// status lines, such as the crate being compiled or a wait for another build's lock.
+pub(crate) fn build(
+    workspace: &Workspace,
+    tests: &[String],
+    on_status: impl Fn(&str),
+) -> Result<Build, CliError> {
     let mut command = workspace.cargo();
-    command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
+    command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--color=never"]);
     command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
-    let output =
-        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo::spawn_error)?;
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(cargo::spawn_error)?;
+
+    // Both pipes are read at once, because Cargo stops when either is full.
+    let stderr = child.stderr.take().expect("standard error is piped");
+    let waiter = std::thread::spawn(|| child.wait_with_output());
+    let mut cargo_errors = String::new();
+    for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        match line.split_whitespace().next() {
+            Some("Blocking" | "Compiling" | "Downloading" | "Updating") => {
+                // Without the package's path.
+                on_status(line.split(" (").next().unwrap_or_default().trim());
+            }
+            _ => cargo_errors.push_str(&format!("{line}\n")),
+        }
+    }
+    let output = waiter.join().expect("waiting does not panic").map_err(cargo::spawn_error)?;
+
     let messages = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
         return Ok(Build::Succeeded(workspace.binaries(&messages)));
     }
     let errors = errors(&messages);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    Ok(Build::Failed(if errors.is_empty() { stderr.trim_end().to_owned() } else { errors }))
+    Ok(Build::Failed(if errors.is_empty() { cargo_errors.trim_end().to_owned() } else { errors }))
 }
 
 /// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and

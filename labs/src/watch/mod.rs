@@ -3,7 +3,7 @@
 //!
 //! A save during a test run aborts that run and starts the next one. The output consists of
 //! complete lines in order, so that it works in any terminal, in a file and with a screen reader.
-//! Runs until the user stops it.
+//! What the command is waiting for goes to standard error. Runs until the user stops it.
 
 pub(crate) mod build;
 mod change;
@@ -17,6 +17,7 @@ use crate::cli::WatchArguments;
 use crate::error::CliError;
 use crate::layout::paragraph;
 use crate::progress::{Course, Outcome, list};
+use crate::results::{failures, summary};
 use crate::run::{self, Selection};
 use crate::table::Row;
 use crate::targets::{Request, Seeds, Termination, Traces, Workspace};
@@ -24,6 +25,10 @@ use build::Build;
 use scenario::last_result::SEEDS;
 use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// How long a test may run before it is named.
+const SLOW_TEST: Duration = Duration::from_secs(3);
 
 struct Watch {
     workspace: Workspace,
@@ -61,6 +66,7 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let mut watch = Watch { workspace, filters, sources, results, last_report: None };
     loop {
         if watch.build_and_run()? {
+            eprintln!("\nWaiting for you to save a file.");
             while !watch.sources.have_changed() {
                 std::thread::sleep(sources::POLL_INTERVAL);
             }
@@ -84,7 +90,9 @@ fn previous_results(course: &Course) -> TestResults {
 impl Watch {
     /// Builds and runs the tests once. Returns false if a save interrupted them.
     fn build_and_run(&mut self) -> Result<bool, CliError> {
-        let programs = match build::build(&self.workspace, &self.filters)? {
+        eprintln!("Building the tests.");
+        let show_status = |status: &str| eprintln!("  {status}");
+        let programs = match build::build(&self.workspace, &self.filters, show_status)? {
             Build::Succeeded(programs) => programs,
             Build::Failed(errors) => {
                 println!("\n{errors}\n\nThe build failed, so no tests were run.");
@@ -121,6 +129,8 @@ impl Watch {
             .iter()
             .map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() })
             .collect();
+        eprintln!("Running {} {}.", rows.len(), if rows.len() == 1 { "test" } else { "tests" });
+        let mut awaited = Awaited { row: 0, since: Some(Instant::now()) };
         let termination =
             selection.suite.binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
                 if let Some(line) = line
@@ -128,6 +138,9 @@ impl Watch {
                         rows.iter_mut().find(|row| row.scenario.name == line.scenario)
                 {
                     row.runs.push(line);
+                }
+                if let Some(name) = awaited.slow_test(&rows) {
+                    eprintln!("  Waiting for {name}");
                 }
                 !self.sources.have_changed()
             })?;
@@ -151,23 +164,15 @@ impl Watch {
             self.filters.join(" and "),
             rows.len()
         );
-        let failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
-        // In order of interest: a test that has just broken, one that fails for a different reason
-        // or gets further, and then any whose failure is not just a stub.
-        let by_priority = [&changes.failing, &changes.other_cause, &changes.progressed];
-        let changed_failure = by_priority
-            .into_iter()
-            .find_map(|names| failures.iter().find(|run| names.contains(&run.scenario)))
-            .or_else(|| {
-                failures.iter().find(|run| results[&run.scenario] != TestResult::NotWritten)
-            });
-        match changed_failure.or(failures.first()) {
+        let failures = failures(&self.workspace.root, rows);
+        match failures.first() {
             Some(failure) => self.print_failure(failure),
             None if passed == rows.len() => {
                 println!("\nFor your next task:\n  cargo labs progress")
             }
             None => {}
         }
+        print!("{}", summary(&self.workspace.root, failures));
         self.results.extend(results);
     }
 
@@ -188,6 +193,29 @@ impl Watch {
             println!("\nFor a hint:\n  cargo labs hint {topic}");
         }
         self.last_report = Some(failure);
+    }
+}
+
+/// The test whose results arrive next. The test program reports them in the order of the rows.
+struct Awaited {
+    row: usize,
+    /// When the previous test finished; `None` once this one has been named.
+    since: Option<Instant>,
+}
+
+impl Awaited {
+    /// Returns the test's name, once, when it has taken longer than [`SLOW_TEST`].
+    fn slow_test<'a>(&mut self, rows: &'a [Row]) -> Option<&'a str> {
+        let is_running = |row: &Row| {
+            let seeds = if row.scenario.seeded { SEEDS } else { 1 };
+            row.failures().next().is_none() && (row.runs.len() as u64) < seeds
+        };
+        let row = rows.iter().position(is_running)?;
+        if row != self.row {
+            *self = Awaited { row, since: Some(Instant::now()) };
+        }
+        self.since.take_if(|since| since.elapsed() >= SLOW_TEST)?;
+        Some(&rows[row].scenario.name)
     }
 }
 

@@ -2,6 +2,7 @@
 //! is the test program.
 
 use labrpc::process::Process;
+use scenario::last_result::LastResult;
 use std::fs;
 use std::io::BufRead;
 use std::os::unix::fs::PermissionsExt;
@@ -11,7 +12,13 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 use tempfile::TempDir;
 
-tests![a_save_triggers_a_build_and_a_run, a_save_aborts_the_current_run, results_are_saved];
+tests![
+    a_save_triggers_a_build_and_a_run,
+    a_save_aborts_the_current_run,
+    results_are_saved,
+    every_command_updates_the_record,
+    what_is_awaited_is_shown
+];
 
 /// A suite whose only test exceeds every timeout until the file `fast` exists.
 pub(crate) fn slow_scenarios() -> Vec<scenario::Scenario> {
@@ -43,6 +50,7 @@ case "$1" in
 locate-project) echo "$FAKE_ROOT/Cargo.toml" ;;
 metadata) echo '{"target_directory":"'"$FAKE_ROOT"'/target","packages":[{"name":"raft","targets":[{"name":"labs","kind":["test"]}]}]}' ;;
 test)
+    echo "    Blocking waiting for file lock on build directory" >&2
     if grep -q broken "$FAKE_ROOT/src/a.rs"; then
         echo '{"reason":"compiler-message","message":{"level":"error","message":"no","rendered":"error: it is broken","spans":[{}]}}'
         exit 101
@@ -91,6 +99,7 @@ impl Watch {
     fn start(root: &Path, suite: &str) -> Watch {
         let mut command = labs(&["watch", "lab2a"], root);
         command.env("RAFTLAB_SUITE", suite);
+        command.stderr(fs::File::create(root.join("status")).expect("a file"));
         let (process, stdout) = Process::start_piped(&mut command).expect("the command starts");
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
@@ -166,7 +175,53 @@ fn results_are_saved() {
         crate::output_of(&mut labs(&["run", "lab2a", "--no-plant"], folder.path())).0,
         Some(0)
     );
-    let results = scenario::last_result::LastResult::load_all(&folder.path().join("traces"));
+    let results = LastResult::load_all(&folder.path().join("traces"));
     assert_eq!(results.len(), 3);
     assert!(results.values().all(|last| last.failed.is_none() && last.built_ms > 0));
+}
+
+fn every_command_updates_the_record() {
+    let folder = workspace();
+    let root = folder.path();
+    fs::write(root.join("src/a.rs"), "fn vote() {}\n").expect("a file");
+    let list = "[[part]]\nlab = \"lab2c\"\nfiles = [\"src/a.rs\"]\n";
+    fs::write(root.join("labs/student-files.toml"), list).expect("a file");
+    let run = |arguments: &[&str]| crate::output_of(&mut labs(arguments, root));
+    let traces = root.join("traces");
+    let test = "lab2c_01_troubled";
+    let recorded = || LastResult::load_all(&traces).get(test).map(|last| last.failed);
+
+    // Only odd seeds fail.
+    LastResult { scenario: test.to_owned(), failed: Some(2), built_ms: 1 }
+        .save(&traces)
+        .expect("a file");
+    run(&["replay", test, "4"]);
+    assert_eq!(recorded(), Some(Some(2)), "another seed must not clear the failure");
+    assert!(run(&["replay", test, "2"]).2.ends_with("  cargo labs run lab2a\n"));
+    assert_eq!(recorded(), None);
+    run(&["replay", test, "3"]);
+    assert_eq!(recorded(), Some(Some(3)));
+
+    let (_, output, _) = run(&["run", "lab2c"]);
+    let (_, summary) = output.split_once("2 of 2 tests failed.\n").expect("the totals");
+    assert!(summary.contains("Start with lab2c_01_troubled:"), "{output}");
+    assert!(run(&["replay", "lab2c_02", "0"]).2.ends_with(summary));
+}
+
+fn what_is_awaited_is_shown() {
+    let folder = workspace();
+    let root = folder.path();
+    fs::write(root.join("src/a.rs"), "fn vote() {}\n").expect("a file");
+    let _watch = Watch::start(root, "slow");
+    let wait_for = |expected: &str| {
+        let status = || fs::read_to_string(root.join("status")).expect("it exists");
+        testkit::wait_until(expected, || status().ends_with(expected));
+    };
+    wait_for(
+        "Building the tests.\n  Blocking waiting for file lock on build directory\nRunning 1 \
+         test.\n  Waiting for lab2a_01_slow\n",
+    );
+    fs::write(root.join("fast"), "").expect("a file");
+    fs::write(root.join("src/a.rs"), "fn vote() {} // again\n").expect("a file");
+    wait_for("Waiting for you to save a file.\n");
 }

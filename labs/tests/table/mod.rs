@@ -1,8 +1,11 @@
 //! Tests of the output of `cargo labs run`: the table and the reports below it.
 
-use labs::run::render_results;
 use labs::table::{Row, abbreviate_rules, abbreviate_seeds};
 use scenario::line::{Listed, RunLine, RunVerdict};
+
+fn render_results(rows: &[Row]) -> String {
+    labs::run::render_results("no book".as_ref(), rows)
+}
 
 fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> Row {
     let to_run_line = |(seed, verdict): &(u64, RunVerdict)| RunLine {
@@ -85,6 +88,16 @@ not implemented: lab2a: vote: vote once (election.rs:3)
 3 of 4 tests failed.
 ";
     assert_eq!(render_results(&rows), expected);
+}
+
+#[test]
+fn only_the_first_report_is_shown() {
+    let failed =
+        |name, seed| row(name, &[(seed, RunVerdict::Fail)], &[], &format!("{name}\n\n  broke"));
+    let out = render_results(&[failed("lab2b_01_late", 4), failed("lab2a_09_early", 0)]);
+    let expected = "\nlab2a_09_early\n\n  broke\n\nTo see the other reports:\n  cargo labs replay \
+                    lab2b_01_late 4\n\n2 runs";
+    assert!(out.contains(expected), "{out}");
 }
 
 #[test]

@@ -8,6 +8,8 @@ tests! {
     #[cfg(target_os = "linux")]
     unmatched_filter_is_explained,
     the_last_screen_names_the_report_to_start_with,
+    the_summary_follows_the_steps_of_the_chapter,
+    several_filters_select_their_union,
     a_script_runs_once,
     seeds_come_from_the_environment,
     invalid_environment_variables_are_reported,
@@ -70,7 +72,10 @@ fn behaves_like_a_test_binary() {
 fn the_last_screen_names_the_report_to_start_with() {
     let traces = temp_dir();
     let last_screen = |filter: &str| {
-        let output = text(&run_fake_suite(&[filter], &[], traces.path()).stdout);
+        // The real book describes other tests with the same numbers.
+        let mut suite = command(&[filter], &[], traces.path());
+        suite.env("CARGO_MANIFEST_DIR", traces.path());
+        let output = text(&suite.output().expect("the suite starts").stdout);
         let (_, after) = output.split_once("test result:").expect("the tests have ended");
         after.split_once('\n').expect("the line ends").1.trim().to_owned()
     };
@@ -79,6 +84,41 @@ fn the_last_screen_names_the_report_to_start_with() {
     assert_contains(&summary, "  happened    ");
     assert_contains(&summary, "  replay      cargo labs replay lab2a_");
     assert_eq!(last_screen("lab2a_02"), "", "a single report is on the last screen already");
+}
+
+fn the_summary_follows_the_steps_of_the_chapter() {
+    let root = temp_dir();
+    let book = root.path().join("labs/book/src");
+    std::fs::create_dir_all(&book).expect("it is writable");
+    let first_with = |steps: &[&str]| {
+        let chapter = steps.iter().map(|tests| format!("**Passes now:** {tests}\n\n`lab2a_02`\n"));
+        std::fs::write(book.join("lab2a.md"), String::from_iter(chapter)).expect("it is writable");
+        let mut suite = command(&["lab2a"], &[], root.path());
+        let output = suite.env("CARGO_MANIFEST_DIR", root.path()).output().expect("it starts");
+        text(&output.stdout).split_once("Start with ").expect("a summary").1[..8].to_owned()
+    };
+    assert_eq!(first_with(&[]), "lab2a_02");
+    assert_eq!(first_with(&["`lab2a_01`,\n`lab2a_07`", "everything else"]), "lab2a_07");
+    assert_eq!(first_with(&["`lab2a_01`", "all but `lab2a_02`", "everything else"]), "lab2a_03");
+}
+
+fn several_filters_select_their_union() {
+    let traces = temp_dir();
+    for (arguments, expected) in [
+        (
+            "lab2a_01 lab2a_09 first_leader",
+            "2 passed; 0 failed; 0 ignored; 0 measured; 16 filtered",
+        ),
+        ("lab2a_01 --test-threads 1 lab2a_02 --skip two lab2a_09", "2 passed; 0 failed"),
+        ("--exact lab2a_01_first_leader lab2a_09", "1 passed; 0 failed"),
+        ("lab2a_01 lab2a_02", "1 passed; 1 failed"),
+    ] {
+        let arguments: Vec<&str> = arguments.split(' ').collect();
+        assert_contains(&text(&run_fake_suite(&arguments, &[], traces.path()).stdout), expected);
+    }
+    let output = run_fake_suite(&["lab2a_01", "lab9_01"], &[], traces.path());
+    assert!(output.status.success());
+    assert_eq!(text(&output.stderr).matches("note: no test matches `lab9_01`").count(), 1);
 }
 
 /// As in `cargo test | head`.

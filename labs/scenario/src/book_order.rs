@@ -1,0 +1,38 @@
+//! The order in which the book expects tests to pass.
+//!
+//! Decision: it is read from the chapters, whose claims `cargo kit book` checks. Rejected: a step
+//! number in each scenario, which would be a second list to keep correct.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The folder of the chapters, relative to the workspace root. Each is named after its part.
+const BOOK_DIR: &str = "labs/book/src";
+/// The start of the paragraph that ends a step of a chapter.
+const STEP_END: &str = "**Passes now:** ";
+
+/// Sorts items by their tests: by part, then by the step of the part's chapter, then by name.
+/// `root` is the workspace root. A part without a chapter has a single step.
+pub fn sort_in_book_order<T>(root: &Path, items: &mut [T], test_of: impl Fn(&T) -> &str) {
+    let mut chapters = BTreeMap::new();
+    items.sort_by_cached_key(|item| {
+        let test = test_of(item);
+        let part = test.split('_').next().unwrap_or(test);
+        let chapter = chapters.entry(part.to_owned()).or_insert_with(|| {
+            tracecheck::text::read(root.join(BOOK_DIR).join(format!("{part}.md")))
+                .unwrap_or_default()
+        });
+        (part.to_owned(), step(chapter, test), test.to_owned())
+    });
+}
+
+/// Returns the index of the first step after which the test passes.
+fn step(chapter: &str, test: &str) -> usize {
+    let is_passing = |rest: &str| {
+        let claim: String = rest.lines().take_while(|line| !line.is_empty()).collect();
+        let is_named = claim.split('`').skip(1).step_by(2).any(|name| test.starts_with(name));
+        let is_inverted = claim.starts_with("everything else") || claim.starts_with("all but");
+        is_named != is_inverted
+    };
+    chapter.split(STEP_END).skip(1).position(is_passing).unwrap_or(usize::MAX)
+}

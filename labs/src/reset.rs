@@ -1,0 +1,134 @@
+//! `cargo labs reset`: restores the stubs of one part.
+//!
+//! The stubs come from the git history. No work is lost: every file is copied before any is
+//! changed, and a copy never replaces another one. The copies are next to their files, because
+//! `cargo clean` would delete them from the build directory.
+
+use crate::cli::ResetArguments;
+use crate::error::CliError;
+use crate::files::{self, Files};
+use crate::graded::source_text;
+use crate::progress::{is_stub, locate, marked_functions};
+use crate::submit::starter_tree::{StarterTree, find_in_history};
+use crate::targets::Workspace;
+use anyhow::{Context, bail, ensure};
+use std::ops::Range;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Runs the command.
+pub fn main(arguments: &ResetArguments) -> Result<ExitCode, CliError> {
+    let root = Workspace::current()?.root;
+    let part = &arguments.part;
+    let tree = StarterTree::read(&root).map_err(CliError::usage)?;
+    let mut restored = restored_files(&tree, part).map_err(CliError::usage)?;
+    restored.retain(|path, bytes| tree.graded.get(path) != Some(&*bytes));
+    if restored.is_empty() {
+        println!("Nothing was changed: the functions of {part} are still stubs.");
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    for (path, bytes) in files::read(&root, restored.keys().cloned())? {
+        let copy = copy_path(&root, &path);
+        files::write(&Files::from([(copy.clone(), bytes)]), &root)?;
+        println!("Copied {path} to {copy}");
+    }
+    files::write(&restored, &root)?;
+    println!("Restored the stubs of {part}. To undo this, rename each copy to its original name.");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the first unused path for a copy of this file.
+fn copy_path(root: &Path, path: &str) -> String {
+    let mut number = 1;
+    while root.join(format!("{path}.{number}.bak")).exists() {
+        number += 1;
+    }
+    format!("{path}.{number}.bak")
+}
+
+/// Returns the part's files with their stubs restored.
+fn restored_files(tree: &StarterTree, part: &str) -> anyhow::Result<Files> {
+    let mut restored = Files::new();
+    for path in &tree.list.parts[tree.list.position(part)?].files {
+        let Some(stubs) = version_with_stubs(tree, path, part)? else { continue };
+        let is_shared =
+            tree.list.parts.iter().any(|other| other.lab != part && other.files.contains(path));
+        let text = match tree.graded.get(path).filter(|_| is_shared) {
+            Some(current) => replace_functions(&String::from_utf8_lossy(current), &stubs, part)
+                .with_context(|| format!("cannot restore the stubs in {path}"))?,
+            None => stubs,
+        };
+        restored.insert(path.clone(), text.into_bytes());
+    }
+    ensure!(!restored.is_empty(), "cannot reset {part}: this starter has no stubs for it");
+    Ok(restored)
+}
+
+/// Returns the file with the part's stubs, or `None` if it was handed out without any.
+fn version_with_stubs(
+    tree: &StarterTree,
+    path: &str,
+    part: &str,
+) -> anyhow::Result<Option<String>> {
+    let has_stubs = |bytes: &Vec<u8>| {
+        let text = source_text::decode(bytes).0;
+        let functions = marked_functions(&text, part);
+        !functions.is_empty() && functions.iter().all(|name| is_stub(&text, part, name))
+    };
+    let original = tree.original(path);
+    let is_known = original.is_some();
+
+    // An upgrade keeps the student's file, so git may only have the stubs of an older starter.
+    let found = match original.filter(has_stubs) {
+        None => find_in_history(&tree.root, path, has_stubs)?,
+        original => original,
+    };
+    if found.is_none() && !is_known {
+        bail!(
+            "cannot restore the stubs in {path}: git does not have them. Copy the file from your \
+             course's starter"
+        );
+    }
+    Ok(found.map(|bytes| source_text::decode(&bytes).0))
+}
+
+/// Returns `current` with the part's functions replaced by those in `stubs`.
+fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<String> {
+    let stub_lines: Vec<&str> = stubs.lines().collect();
+    let mut text = current.to_owned();
+    for name in marked_functions(stubs, part) {
+        let (Some(old), Some(new)) = (lines_of(&text, part, &name), lines_of(stubs, part, &name))
+        else {
+            bail!(
+                "cannot find where `{name}` starts and ends. Keep the `// region` comment above \
+                 it, run `cargo fmt`, and try again"
+            );
+        };
+        let mut lines: Vec<&str> = text.lines().collect();
+        lines.splice(old, stub_lines[new].iter().copied());
+        text = lines.join("\n") + "\n";
+    }
+    Ok(text)
+}
+
+/// Returns the indexes of a marked function's lines. It relies on indentation instead of a parser,
+/// because code that a student gives up on often does not compile.
+fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
+    let start = locate("", text, part, function).filter(|found| found.task.is_some())?.line - 1;
+    let lines: Vec<&str> = text.lines().map(str::trim_end).skip(start).collect();
+    let indent = &lines[0][..lines[0].len() - lines[0].trim_start().len()];
+    let closing = format!("{indent}}}");
+    let last =
+        if lines[0].ends_with('}') { 0 } else { lines.iter().position(|line| *line == closing)? };
+
+    // If the closing brace is missing or misplaced, that line belongs to another function.
+    let is_outside = |line: &&str| match line.strip_prefix(indent) {
+        Some(rest) => {
+            rest.starts_with("//") || rest.contains("fn ") && !rest.starts_with([' ', '\t'])
+        }
+        None => !line.is_empty(),
+    };
+    let is_single_function = !lines[..last].iter().skip(1).any(is_outside);
+    is_single_function.then_some(start..start + last + 1)
+}

@@ -1,0 +1,39 @@
+//! What the commands do with test results: record them for `progress`, and end with the summary
+//! that `cargo test` ends with.
+
+use crate::table::Row;
+use crate::targets::Binary;
+use scenario::last_result::{built_ms, record_failure, record_passes};
+use scenario::line::RunLine;
+use std::path::Path;
+
+/// Records the results of a program's runs in `directory`, the trace directory.
+pub(crate) fn record<'a>(
+    directory: &Path,
+    program: &Binary,
+    rows: impl IntoIterator<Item = &'a Row>,
+) {
+    let built_ms = built_ms(program.path());
+    for row in rows {
+        let scenario = &row.scenario;
+        let seeds: Vec<u64> = row.runs.iter().map(|run| run.seed).collect();
+        // The results stand even if they cannot be recorded.
+        let _ = match row.failures().next() {
+            Some(run) => record_failure(directory, built_ms, run),
+            None => record_passes(directory, built_ms, &scenario.name, scenario.seeded, &seeds),
+        };
+    }
+}
+
+/// Returns the first failing run of each test, in the book's order.
+pub(crate) fn failures<'a>(root: &Path, rows: &'a [Row]) -> Vec<&'a RunLine> {
+    let mut failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
+    scenario::sort_in_book_order(root, &mut failures, |run| &run.scenario);
+    failures
+}
+
+/// Returns a blank line and the summary of these failures, or nothing if they need no summary.
+pub(crate) fn summary(root: &Path, failures: Vec<&RunLine>) -> String {
+    let summary = scenario::summary::render(root, failures);
+    if summary.is_empty() { summary } else { format!("\n{summary}") }
+}
