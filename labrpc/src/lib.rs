@@ -8,7 +8,8 @@
 //! - Code that uses these interfaces cannot tell whether it is running in a simulation.
 //! - Every message carries the stamp of its sender's last record. The kit sets and reads stamps;
 //!   students never do.
-//! - All tasks of a node run on one thread, so nothing here is `Send` or needs a lock.
+//! - All tasks of a node run on one thread, so the interfaces are not `Send`, and their users need
+//!   no locks.
 //! - Random numbers and clock readings come only from the host.
 //! - Nothing here is specific to Raft or the key/value service.
 

@@ -1,4 +1,4 @@
-//! The library behind `cargo labs`. Each command has a module of the same name.
+//! The library behind `cargo labs`. The module `cli` lists its commands.
 //!
 //! The commands run the test programs that `cargo test` builds. Standard output depends only on the
 //! code and the seeds. Every usage error is reported in one sentence.

@@ -5,7 +5,8 @@
 //! sync covers all writes that were issued before it started. The driver keeps processing inputs
 //! while a sync is in progress.
 //!
-//! The driver contains no Raft logic.
+//! The core makes Raft's decisions. The driver only fires the election timer early when the
+//! leader's connection is lost, and lowers a read index to that of the last command.
 
 use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{

@@ -1,17 +1,18 @@
 //! Checks that the books refer only to existing tests, rules, commands, functions and pages, and
 //! cover all of them.
 
+mod claims;
 mod commands;
 mod messages;
 mod overview;
 mod page;
+mod starters;
 
 use crate::{files, root};
 use grading::book::{self, tables};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use page::Page;
-use starter::course::Course;
 use std::collections::BTreeSet;
 
 /// Paths and commands that are not available to students, so the student pages must not mention
@@ -200,35 +201,30 @@ fn links_resolve_and_the_summary_is_complete() {
     check_links(&files());
 }
 
-#[test]
-fn links_resolve_in_the_starters_of_smaller_courses() {
-    let list = StudentFiles::load(root()).expect("the list of students' files is readable");
-    for parts in ["'lab1'", "'lab2a'", "'lab1', 'lab2'", "'lab1', 'lab2', 'lab3a', 'lab4a'"] {
-        let text = format!("parts = [{parts}]\nstore = false");
-        let course = Course::parse(&text, &list, tables::tests(&files())).expect("it is valid");
-        let handout = starter::Handout { course: Some(&course), ..starter::Handout::default() };
-        check_links(&starter::generate(root(), &handout).expect("a starter"));
+/// Returns the problem with each link on a page that leads to none of these files.
+fn broken_links(files: &Files, path: &str, text: &str) -> Vec<String> {
+    let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let mut problems = Vec::new();
+    for (line, link) in Page::parse(text).links {
+        let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+        let target = if file.is_empty() { path.to_owned() } else { page::resolve(folder, file) };
+        let Some(bytes) = files.get(&target) else {
+            problems.push(format!("{path}:{line}: {target} does not exist"));
+            continue;
+        };
+        if !anchor.is_empty() && !page::anchors(&String::from_utf8_lossy(bytes)).contains(anchor) {
+            problems.push(format!("{path}:{line}: {target} has no heading for #{anchor}"));
+        }
     }
+    problems
 }
 
 fn check_links(files: &Files) {
     let pages = book::pages(files);
     let mut problems = Vec::new();
     for (path, text) in &pages {
+        problems.extend(broken_links(files, path, text));
         let (folder, _) = path.rsplit_once('/').expect("pages are in a folder");
-        for (line, link) in Page::parse(text).links {
-            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-            let target =
-                if file.is_empty() { (*path).to_owned() } else { page::resolve(folder, file) };
-            let Some(bytes) = files.get(&target) else {
-                problems.push(format!("{path}:{line}: {target} does not exist"));
-                continue;
-            };
-            let anchors = page::anchors(&String::from_utf8_lossy(bytes));
-            if !anchor.is_empty() && !anchors.contains(anchor) {
-                problems.push(format!("{path}:{line}: {target} has no heading for #{anchor}"));
-            }
-        }
         let summary = pages.get(format!("{folder}/SUMMARY.md").as_str());
         let name = &path[folder.len() + 1..];
         if !summary

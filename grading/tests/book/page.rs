@@ -61,7 +61,7 @@ fn anchor(heading: &str) -> String {
 
 /// Returns the file that a link in `folder` points to.
 pub(crate) fn resolve(folder: &str, link: &str) -> String {
-    let mut parts: Vec<&str> = folder.split('/').collect();
+    let mut parts: Vec<&str> = folder.split_terminator('/').collect();
     for part in link.split('/') {
         match part {
             ".." => drop(parts.pop()),

@@ -101,6 +101,10 @@ fn convert_handouts(
     edit_file(files, &format!("{BOOK_DIR}lab3a.md"), |text| {
         Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
     })?;
+    // Students declare the fields of their own core themselves.
+    edit_file(files, &format!("{BOOK_DIR}own.md"), |text| {
+        Some(text.replace(between(text, "\n| the guided `Core` |", "\n")?, ""))
+    })?;
     // These files map each line of Figure 2 to its function, and list the functions to check when a
     // rule is violated.
     files.remove(&format!("{BOOK_DIR}figure2.md"));

@@ -418,6 +418,7 @@ fn the_open_style_has_only_the_interface() {
         mentions.extend(names.map(|name| format!("{path}: {name}")));
     }
     assert!(mentions.is_empty(), "{mentions:#?}");
+    assert!(!text(&files, "labs/book/src/own.md").contains(&format!("at the end of `{OWN_CORE}`")));
     let solved = Handout { solved: Some("lab2a"), ..open };
     let error = generate(root, &solved).expect_err("the open style has no solution").to_string();
     assert!(error.starts_with("cannot include a solution to lab2a in the open style"), "{error}");
@@ -435,8 +436,11 @@ fn the_open_style_keeps_the_boxes_and_the_timers() {
     for path in &chapters {
         let chapter = text(&files, path);
         boxes += chapter.matches("> **Beyond Figure").count();
-        for line in text(&guided_chapters, path).lines().filter(|line| line.starts_with(['>', '|']))
-        {
+        // Only the guided core has these fields.
+        assert!(!chapter.contains("| field |"), "{path}");
+        let guided_chapter = text(&guided_chapters, path);
+        let paragraphs = guided_chapter.split("\n\n").filter(|text| !text.starts_with("| field |"));
+        for line in paragraphs.flat_map(str::lines).filter(|line| line.starts_with(['>', '|'])) {
             assert!(chapter.contains(line), "{path} lacks: {line}");
         }
     }

@@ -196,7 +196,7 @@ impl EventContext<'_> {
                     *caller = Caller::Gone;
                 }
             }
-            // Already handled in `after`.
+            // Already handled in `next_state`.
             Event::Crash(_) => {}
         }
     }

@@ -1,10 +1,10 @@
 //! Lab 2A: leader election (§5.2, §5.4.1) with pre-vote (thesis §9.6) and check-quorum (thesis
 //! §6.2), and heartbeats.
 //!
-//! Owns `term`, `vote`, `role`, `leader`, `votes` and `heard`. Other modules write them in only
-//! four places: `persistence` restores the term and vote, the kit counts a candidate's own vote
-//! once it is durable, `snapshot` records which servers replied, and `membership` clears the leader
-//! when it transfers its leadership, and lets the successor skip the pre-vote.
+//! Owns `term`, `vote`, `role`, `leader`, `votes` and `heard`. After every step, they must have the
+//! meaning that the chapter's table gives them, and the timers of the current role must be running.
+//!
+//! Any request or reply may be lost, repeated, or delayed until a later term.
 //!
 //! Deviations from Figure 2, all from the thesis:
 //! - A server checks whether it could win an election before it increments its term.
@@ -20,9 +20,9 @@ impl Core {
     /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the
     /// leader of that term, if known.
     ///
-    /// A new term clears the vote. A follower's or candidate's election timer keeps running: it is
-    /// reset only by granting a vote or hearing from the leader (Figure 2, rules for followers).
-    // region lab2a: adopt the term and, if it is new, clear your vote; a leader that steps down stops its timers and starts its election timer (Figure 2)
+    /// Afterwards, the election timer is the only one of this part's timers that is running. If it
+    /// was already running, it is not reset.
+    // region lab2a: become a follower in this term, whatever your role was; keep this term's promises, but not those of an earlier one (Figure 2)
     pub(super) fn become_follower(
         &mut self,
         term: Term,
@@ -51,7 +51,7 @@ impl Core {
 
     /// Starts a pre-vote: asks the other voters whether this server could win an election, without
     /// incrementing the term (thesis §9.6).
-    // region lab2a: count your own pre-vote, reset the election timer, and ask every other voter for a pre-vote in the next term; if you alone are a quorum, start the election (thesis §9.6)
+    // region lab2a: find out whether you could win an election in the next term, and start it if so; an attempt that fails must not be the last (thesis §9.6)
     pub(super) fn become_pre_candidate(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role != Role::Leader, "a leader must not start a pre-vote");
         self.role = Role::PreCandidate;
@@ -74,12 +74,11 @@ impl Core {
         }
     }
 
-    /// Starts an election: increments the term, votes for itself and sends RequestVote to every
-    /// other voter (§5.2).
+    /// Starts an election, after a quorum has granted its pre-votes (§5.2).
     ///
     /// This server's own vote counts only once it is durable. The kit then adds it to `votes` and
     /// calls `count_votes`.
-    // region lab2a: start a new term, vote for yourself, reset the election timer, and send RequestVote to every other voter (§5.2)
+    // region lab2a: campaign in a new term, in which only real votes count; an election without a winner must not be the last (§5.2)
     pub(super) fn become_candidate(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role == Role::PreCandidate, "an election must follow a pre-vote");
         self.role = Role::Candidate;
@@ -98,7 +97,7 @@ impl Core {
     }
 
     /// Becomes the leader of the current term after winning its election.
-    // region lab2a: become leader and record yourself as the leader; stop the election timer, start the quorum timer, and send heartbeats at once (§5.2)
+    // region lab2a: take office, so that no server starts an election while you can reach a quorum, and you notice when you cannot (§5.2, thesis §6.2)
     pub(super) fn become_leader(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role == Role::Candidate, "only a candidate can become leader");
         self.role = Role::Leader;
@@ -120,7 +119,7 @@ impl Core {
 
     /// Handles the election timer: no message from a leader has arrived in time, so the leader is
     /// assumed to have failed.
-    // region lab2a: forget the leader; a voter starts a pre-vote, any other server resets its election timer (§5.2)
+    // region lab2a: stop relying on the leader; only a voter in `membership` may try to replace it, but every server needs a next timeout (§5.2)
     pub(super) fn on_election_timeout(&mut self, out: &mut Vec<Effect>) {
         // While this server believes in a live leader, it rejects every candidate (thesis §4.2.3).
         self.leader = None;
@@ -132,7 +131,7 @@ impl Core {
     }
 
     /// Handles the heartbeat timer: a leader sends the next heartbeats.
-    // region lab2a: a leader sends an AppendEntries without entries to every other server and resets the timer (§5.2)
+    // region lab2a: for as long as you are the leader, keep every other server from starting an election (§5.2)
     pub(super) fn on_heartbeat_timeout(&mut self, out: &mut Vec<Effect>) {
         // A heartbeat claims leadership of this term, so a server that has stepped down sends none
         // (§5.2).
@@ -155,7 +154,7 @@ impl Core {
     }
 
     /// Handles the quorum timer: a leader checks that it can still reach a quorum.
-    // region lab2a: a leader that has received no replies from a quorum since the last check steps down; otherwise it starts the next check (thesis §6.2)
+    // region lab2a: remain the leader only as long as a quorum replies between one check and the next (thesis §6.2)
     pub(super) fn on_quorum_timeout(&mut self, out: &mut Vec<Effect>) {
         if self.role != Role::Leader {
             return;
@@ -179,7 +178,7 @@ impl Core {
     // ---- Requests -------------------------------------------------------------------------------
 
     /// Handles a pre-vote request. It changes no state (thesis §9.6).
-    // region lab2a: grant a pre-vote if its term is higher than yours and the candidate's log is at least as up to date, unless you know of a live leader (thesis §9.6)
+    // region lab2a: say whether you would vote for this candidate in a new term; refuse if the request's term is not new to you (thesis §9.6)
     pub(super) fn on_pre_vote(&mut self, args: VoteArgs) -> VoteReply {
         // No term, vote or timer changes, so a server that cannot win disrupts nothing (thesis
         // §9.6).
@@ -190,7 +189,7 @@ impl Core {
     }
 
     /// Handles RequestVote (Figure 2).
-    // region lab2a: reject an old term, and every request while you know of a live leader; adopt a higher term; grant at most one vote per term, and only if the candidate's log is up to date (Figure 2, thesis §4.2.3)
+    // region lab2a: grant your vote unless that could elect a second leader in a term, elect one that lacks a committed entry, or depose a live one (Figure 2, thesis §4.2.3)
     pub(super) fn on_vote(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
         // The reply's term updates a stale candidate (§5.1). A live leader is not deposed (thesis
         // §4.2.3).
@@ -218,7 +217,7 @@ impl Core {
     }
 
     /// Handles the election-related part of AppendEntries (Figure 2).
-    // region lab2a: reject an old term; otherwise follow the leader and reset the election timer (Figure 2)
+    // region lab2a: follow the sender if it can be the current leader; otherwise change nothing, and let it find out why (Figure 2)
     pub(super) fn on_append(&mut self, args: &AppendArgs, out: &mut Vec<Effect>) -> AppendReply {
         // A deposed leader must not reset the timer. The reply's term makes it step down (§5.1).
         if args.term < self.term {
@@ -233,7 +232,7 @@ impl Core {
     // ---- Replies --------------------------------------------------------------------------------
 
     /// Handles the reply to a pre-vote request, which may be from an earlier attempt.
-    // region lab2a: become a follower if the reply has a higher term; otherwise count a pre-vote granted for the current attempt, and start the election once you have a quorum (thesis §9.6)
+    // region lab2a: start the election once a quorum has granted the pre-votes of this attempt; any reply can show that your term is out of date (thesis §9.6)
     pub(super) fn on_pre_vote_reply(
         &mut self,
         from: Server,
@@ -256,7 +255,7 @@ impl Core {
     }
 
     /// Handles the reply to RequestVote, which may be from an earlier term.
-    // region lab2a: become a follower if the reply has a higher term; otherwise record a vote granted in the current term, and count the votes (§5.2)
+    // region lab2a: count a vote only in the election for which it was granted; any reply can show that your term is out of date (§5.2)
     pub(super) fn on_vote_reply(
         &mut self,
         from: Server,
@@ -275,7 +274,7 @@ impl Core {
     }
 
     /// Handles the election-related part of an AppendEntries reply.
-    // region lab2a: become a follower if the reply has a higher term; otherwise a leader records that this server replied in the current term (Figure 2, thesis §6.2)
+    // region lab2a: record what the reply proves about your term, and what the next quorum check may rely on (Figure 2, thesis §6.2)
     pub(super) fn on_append_reply(
         &mut self,
         from: Server,
@@ -295,8 +294,8 @@ impl Core {
 
     // ---- Helpers --------------------------------------------------------------------------------
 
-    /// Becomes the leader once a quorum has voted for this candidate.
-    // region lab2a: a candidate with votes from a quorum becomes the leader (§5.2)
+    /// Checks whether this server has won its election.
+    // region lab2a: win the election as soon as `votes` allows it, and only once (§5.2)
     pub(super) fn count_votes(&mut self, out: &mut Vec<Effect>) {
         // In a joint configuration, a quorum is a majority of both the old and the new voters (§6).
         if self.role == Role::Candidate && self.membership.is_quorum(&self.votes) {
@@ -306,7 +305,7 @@ impl Core {
 
     /// Returns whether a log with this last entry is at least as up to date as this server's log
     /// (§5.4.1).
-    // region lab2a: compare the terms of the last entries; if they are equal, the longer log is more up to date (§5.4.1)
+    // region lab2a: return false exactly if the election restriction forbids a vote for a candidate with this log (§5.4.1)
     pub(super) fn is_up_to_date(&self, last_index: Index, last_term: Term) -> bool {
         // Terms come first: a longer log may end in stale entries that were never committed
         // (§5.4.1).

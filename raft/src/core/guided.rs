@@ -10,46 +10,6 @@
 //! - `batching`: the kit's part of group commit on real servers
 //!
 //! Invariant: only the `become_*` functions change the role; the one exception is `on_timeout_now`.
-//!
-//! # Decisions
-//!
-//! **One function emits all of a step's writes** (`persist`). The other handlers do not deal with
-//! the disk, and students write lab 2C in one place. Rejected: handlers that emit their own writes,
-//! because lab 2A would then depend on 2C.
-//!
-//! **Heartbeats and replication use separate messages.** The heartbeat timer sends AppendEntries
-//! without entries (2A). New entries and a new commit index are sent immediately (2B), with at most
-//! two unacknowledged messages per follower.
-//! Rejected: entries that wait for the next heartbeat (50 ms per command); one message per command.
-//!
-//! **Heartbeats do not refer to a log entry** (`prev_index` is 0). Every log accepts them, and lab
-//! 2A needs none of the bookkeeping of 2B. But a follower cannot use their commit index, because
-//! the logs may differ. After each quorum check, a leader therefore also sends the commit index in
-//! a replication message; otherwise a restarted server would not learn it until the next command.
-//! Rejected: heartbeats with `nextIndex`.
-//!
-//! **A candidate's own vote counts only once it is durable**, like every other vote. Otherwise a
-//! server in a single-server cluster could lead in a term that it has not persisted. Rejected:
-//! counting the vote immediately, with an exception for single-server clusters.
-//!
-//! **A leader is considered alive until the election timer fires**, so one timer is enough. An
-//! election therefore waits for the voters' election timers, at most 600 ms. Rejected: a second
-//! timer for the minimum election timeout (thesis §4.2.3).
-//!
-//! **Reads are confirmed by a round of heartbeats** (thesis §6.4). All reads that arrive during a
-//! round share the next one. Rejected: leases, because they depend on clocks; a separate message
-//! type.
-//!
-//! # Equivalent changes
-//!
-//! The following changes to the code are also correct. Mutation testing tools report them as gaps
-//! in the tests:
-//! - `replication`: sending the same commit index twice; stepping `nextIndex` back one entry too
-//!   far after a rejection; advancing the commit index to its current value; treating a lost
-//!   heartbeat like lost entries
-//! - `snapshot`: restarting a snapshot transfer that could continue; sending a chunk twice, or only
-//!   with the next heartbeat
-//! - `read`: looking for reads to answer when none are waiting
 
 // Students' files import everything from the core through `super`.
 #[allow(clippy::wildcard_imports)]
@@ -384,9 +344,6 @@ impl Core {
 
     /// Handles a completed sync: the state up to `durable` is on disk. Only now do a candidate's
     /// own vote and a leader's own entries count.
-    ///
-    /// No test fails if the candidate's own vote counts earlier, because its vote requests also
-    /// wait for this sync.
     fn on_written(&mut self, durable: Durable, out: &mut Vec<Effect>) {
         self.durable = durable;
         let led = self.leads(self.term);

@@ -135,8 +135,7 @@ impl Log {
         first
     }
 
-    /// Returns the last index with this term. Excluding index 0 would not affect any test, because
-    /// no entry has term 0.
+    /// Returns the last index with this term, if there is one.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
         let after = self.entries.iter().rposition(|entry| entry.term == term);
         let base = (self.base.1 == term && self.base.0 > 0).then_some(self.base.0);

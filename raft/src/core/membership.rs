@@ -62,7 +62,7 @@ impl Core {
     // ---- Configurations -------------------------------------------------------------------------
 
     /// Switches to the log's latest configuration, after it has changed.
-    // region lab4a: use the log's latest configuration, or the initial one if the log has none; a leader starts replicating to new servers and forgets removed ones (§6)
+    // region lab4a: use the configuration that your log now prescribes; a leader tracks the progress of exactly its other members (§6)
     pub(super) fn adopt_members(&mut self) {
         // A configuration applies as soon as it is in the log, and no longer once it is truncated
         // (§6).
@@ -80,7 +80,7 @@ impl Core {
     }
 
     /// Starts replicating to a new server.
-    // region lab4a: nothing is known about its log yet: set nextIndex after your last entry and matchIndex to 0, and probe (Figure 2)
+    // region lab4a: track the server's progress, and count on nothing that it has not acknowledged (Figure 2)
     fn newcomer(&mut self, server: Server) {
         let next = self.log.last_index() + 1;
         // A matchIndex above 0 would count entries that the server does not have towards a quorum
@@ -91,7 +91,7 @@ impl Core {
     }
 
     /// Appends a configuration to the log and switches to it.
-    // region lab4a: append the configuration as an entry of your term (`reserved::entry`), adopt it at once, and replicate it (§6)
+    // region lab4a: get the configuration into the log of every member; on this server, it takes effect at once (§6)
     fn append_members(&mut self, members: &Membership, out: &mut Vec<Effect>) {
         let entry = reserved::entry(self.term, members);
         self.log.replace_from(self.log.last_index() + 1, vec![entry]);
@@ -103,7 +103,7 @@ impl Core {
 
     /// Handles a request to change the membership. `wanted` is a simple configuration with at least
     /// one voter.
-    // region lab4a: refuse if you are not the leader, if you have committed nothing in your term, or if the last change is not complete; otherwise start the change and add new servers as learners (§6, thesis §4.2.1)
+    // region lab4a: start the change, or refuse it as `ChangeError` describes; a new server must not count before it has caught up (§6, thesis §4.2.1)
     pub(super) fn on_change(&mut self, id: u64, wanted: Membership, out: &mut Vec<Effect>) {
         let refused = if self.role != Role::Leader {
             Some(ChangeError::NotLeader(NotLeader { leader: self.leader }))
@@ -140,7 +140,7 @@ impl Core {
     }
 
     /// Returns whether the next configuration may be appended.
-    // region lab4a: both an entry from your own term and the latest configuration must be committed (thesis §4.1 and its 2015 erratum)
+    // region lab4a: return true once no other configuration, from you or from an earlier leader, can still compete with the one in force (thesis §4.1 and its 2015 erratum)
     fn is_settled(&self) -> bool {
         let latest = self.log.members_at(self.log.last_index()).map_or(0, |(index, _)| *index);
         // Otherwise an unfinished change, even another leader's, could allow disjoint quorums
@@ -150,7 +150,7 @@ impl Core {
 
     /// Takes the next step of a membership change, if possible. Called on the leader after every
     /// step.
-    // region lab4a: once the latest configuration is committed, either leave the joint configuration, or enter one to promote new servers that have caught up; when the change is complete, answer the request, and step down if you are no longer a voter (§6)
+    // region lab4a: bring a change to its end, one safe step at a time, even if another leader began it; then answer the request, and keep leading only if you are a voter (§6)
     pub(super) fn go_on_with_change(&mut self, out: &mut Vec<Effect>) {
         if !self.is_settled() {
             return;
@@ -185,7 +185,7 @@ impl Core {
 
     /// Continues a change whose new servers are still learners. They become voters once they have
     /// caught up.
-    // region lab4a: when every new server has the log up to the round's goal, append the joint configuration if the round was fast, or start another round if it was slow (thesis §4.2.1)
+    // region lab4a: promote the new servers once they will not delay commits, even if clients never stop writing (thesis §4.2.1)
     fn go_on_with_newcomers(&mut self, mut change: Changing, out: &mut Vec<Effect>) {
         // The goal is fixed for each round, because under load the end of the log keeps moving
         // (thesis §4.2.1).
@@ -209,7 +209,7 @@ impl Core {
     }
 
     /// Handles the catch-up timer, which fires after each election timeout within a round.
-    // region lab4a: mark the round as slow; give up after too many rounds or too many timeouts without progress (thesis §4.2.1)
+    // region lab4a: give up on a new server that is down or can never catch up, but not on one that is still receiving a long log or snapshot (thesis §4.2.1)
     pub(super) fn on_catch_up_timeout(&mut self, out: &mut Vec<Effect>) {
         let Some(mut change) = self.change.take() else { return };
         let progress =
@@ -233,7 +233,7 @@ impl Core {
     }
 
     /// Ends a membership change or leadership transfer because this server is no longer the leader.
-    // region lab4a: clear both, stop their timers and answer the requests: a transfer has succeeded; a membership change must be retried on the next leader
+    // region lab4a: answer each request in progress with what you know, and leave nothing of it behind; a transfer counts as successful (§6, thesis §3.10)
     pub(super) fn stop_leading(&mut self, out: &mut Vec<Effect>) {
         if let Some(change) = self.change.take() {
             // The next leader may complete or discard the change, so success cannot be reported
@@ -252,7 +252,7 @@ impl Core {
 
     /// Handles a request to transfer leadership. If `to` is `None`, this leader chooses the
     /// successor.
-    // region lab4a: refuse if you are not the leader, if a transfer is in progress, or if the successor is not a voter; otherwise record the transfer and allow it one election timeout (thesis §3.10)
+    // region lab4a: start a transfer that ends within `shortest_timeout`, or refuse it as `ChangeError` describes (thesis §3.10)
     pub(super) fn on_transfer(&mut self, id: u64, to: Option<Server>, out: &mut Vec<Effect>) {
         let to = to.or_else(|| self.successor());
         let result = match to {
@@ -273,8 +273,8 @@ impl Core {
         out.push(Effect::Settled { id, result });
     }
 
-    /// Returns the voter with the most complete log, other than this server.
-    // region lab4a: return the other voter with the highest matchIndex (thesis §3.10)
+    /// Returns the best next leader, if any other server can lead.
+    // region lab4a: choose the other server that can take over soonest (thesis §3.10)
     fn successor(&self) -> Option<Server> {
         // A learner cannot be elected, however complete its log is (thesis §4.2.1).
         let voters = self.membership.voters().iter().copied().filter(|server| *server != self.me);
@@ -282,7 +282,7 @@ impl Core {
     }
 
     /// Continues a leadership transfer. Called on the leader after every step.
-    // region lab4a: once the successor has your whole log, send it TimeoutNow so that it starts an election immediately (thesis §3.10)
+    // region lab4a: tell the successor to start an election as soon as its log is sure to win it (thesis §3.10)
     pub(super) fn go_on_with_transfer(&mut self, out: &mut Vec<Effect>) {
         let Some(Transfer { to, told: false, .. }) = self.transfer else { return };
         // A successor that is missing entries could lose the election (§5.4.1; thesis §3.10).
@@ -295,7 +295,7 @@ impl Core {
     }
 
     /// Handles the transfer timer: the successor was not elected in time.
-    // region lab4a: clear the transfer, answer that it failed, and continue as leader (thesis §3.10)
+    // region lab4a: end the transfer with `ChangeError::Behind`, and remain the leader (thesis §3.10)
     pub(super) fn on_transfer_timeout(&mut self, out: &mut Vec<Effect>) {
         if let Some(Transfer { id, to, .. }) = self.transfer.take() {
             out.push(Effect::Settled { id, result: Err(ChangeError::Behind { server: to }) });
@@ -303,7 +303,7 @@ impl Core {
     }
 
     /// Steps down after a completed change that removed this server from the voters.
-    // region lab4a: send TimeoutNow to the voter with the most complete log, and become a follower (§6; thesis §4.2.2)
+    // region lab4a: stop leading, without making the cluster wait for an election timeout (§6; thesis §4.2.2)
     fn leave(&mut self, out: &mut Vec<Effect>) {
         // Without a successor, the cluster would have no leader for an election timeout (thesis
         // §3.10).
@@ -320,7 +320,7 @@ impl Core {
 
     /// Handles TimeoutNow, which the leader of this term sends to transfer leadership to this
     /// server.
-    // region lab4a: a follower that is a voter starts an election immediately, without a pre-vote, and sends VoteNow, which voters accept even while the leader is alive (thesis §3.10)
+    // region lab4a: start an election at once that can succeed although the leader is alive (`Req::VoteNow`), unless the message is stale or you are not a voter (thesis §3.10)
     pub(super) fn on_timeout_now(&mut self, args: TimeoutArgs, out: &mut Vec<Effect>) {
         if args.term != self.term
             || self.role != Role::Follower
@@ -344,7 +344,7 @@ impl Core {
     }
 
     /// Handles RequestVote from the target of a leadership transfer.
-    // region lab4a: if the term is new, forget the leader, because it wants to be replaced; then handle the request like any other RequestVote (thesis §3.10)
+    // region lab4a: vote as usual, except that a live leader does not make you refuse a new term (thesis §3.10)
     pub(super) fn on_vote_now(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
         if args.term > self.term {
             self.leader = None;

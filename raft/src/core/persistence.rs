@@ -6,12 +6,11 @@
 use super::{Change, Core, Effect, Hard, Saved, Write};
 
 impl Core {
-    /// Inserts a step's writes into its effects: the term and vote if they differ from `before`,
-    /// and every change to the log.
+    /// Inserts a step's writes into its effects. `before` is the term and vote before the step, and
+    /// `changes` is what the step changed in the log, in order.
     ///
-    /// A message or reply waits for all writes that precede it. Every message that depends on a
-    /// change must therefore come after its write.
-    // region lab2c: insert writes for the term and vote and for all log changes, in order, before every effect that depends on them (Figure 2)
+    /// A message or reply waits for all writes that precede it.
+    // region lab2c: write all persistent state that has changed, so that no message or reply promises anything that a crash could undo (Figure 2)
     pub(super) fn persist(&self, before: Hard, changes: Vec<Change>, effects: &mut Vec<Effect>) {
         // A server that forgot its vote in a crash could vote twice in one term (§5.2).
         let hard = (self.hard() != before).then(|| Write::Hard(self.hard()));
@@ -22,9 +21,8 @@ impl Core {
         effects.splice(0..0, writes.map(Effect::Write));
     }
 
-    /// Restores the on-disk state at startup. The service starts empty, so the snapshot is
-    /// delivered to it.
-    // region lab2c: restore the term, vote, log and snapshot; everything that the snapshot covers is committed and applied (Figure 2, persistent state)
+    /// Restores the on-disk state at startup. The service starts empty.
+    // region lab2c: resume with all that this server promised before its crash; from lab 2D on, there may be a snapshot, which both Raft and the service need (Figure 2, persistent state)
     pub(super) fn recover(&mut self, saved: Saved, out: &mut Vec<Effect>) {
         // Other servers rely on the votes and entries that this server acknowledged before (Figure
         // 2).
@@ -45,12 +43,8 @@ impl Core {
         }
     }
 
-    /// Returns the last durable index in this server's own log, which is its contribution to the
-    /// commit quorum.
-    ///
-    /// The last entry on disk may have been replaced in the log since it was written, in which case
-    /// it does not count.
-    // region lab2c: return the last durable index if the log still contains the entry that was written there, otherwise 0 (thesis §10.2.1)
+    /// Returns this server's own contribution to the commit quorum.
+    // region lab2c: return the highest index up to which `durable` proves that your current log is on disk (thesis §10.2.1)
     pub(super) fn durable_index(&self) -> labrpc::schema::Index {
         let (index, term) = self.durable.last;
         if self.log.term_at(index) == Some(term) { index } else { 0 }

@@ -1,16 +1,14 @@
 //! Lab 2B: log replication (§5.3, §5.4.2): the leader sends entries, followers check them for
 //! consistency, and the leader commits them.
 //!
-//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. There
-//! are only three exceptions: `snapshot` and `persistence` advance these fields to the end of a
-//! snapshot, `membership` appends configurations and tracks new servers, and the kit makes the
-//! leader resend its commit index after each quorum check.
+//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. After
+//! each quorum check, the kit resets `told`, so that a restarted server learns the commit index.
 //!
 //! Deviations from Figure 2:
 //! - A new leader appends a no-op, so that entries from earlier terms are committed without waiting
 //!   for a client (thesis §6.4).
 //! - A follower that rejects entries hints at where the logs might match (end of §5.3).
-//! - The leader pipelines entries: it sends more before the previous ones are acknowledged (thesis
+//! - The leader may pipeline entries: send more before the previous ones are acknowledged (thesis
 //!   §10.2.1).
 
 use super::{AppendArgs, AppendReply, Conflict, Core, Effect, Entry, NotLeader, Req};
@@ -45,7 +43,7 @@ impl Core {
     // ---- The leader -----------------------------------------------------------------------------
 
     /// Initializes a new leader's replication state.
-    // region lab2b: for every other server, set nextIndex to the index after your last entry and matchIndex to 0; append a no-op in your term and replicate it (Figure 2, thesis §6.4)
+    // region lab2b: assume only what a new leader can know about the other logs, and get an entry of your term committed without waiting for a client (Figure 2, thesis §6.4)
     pub(super) fn begin_leading(&mut self, out: &mut Vec<Effect>) {
         // Assume that the logs match; rejections correct that without resending the whole log
         // (§5.3).
@@ -61,7 +59,7 @@ impl Core {
     }
 
     /// Handles a command that the service proposes.
-    // region lab2b: a leader appends the command, answers with its index and term, and replicates it; any other server answers with the leader it knows (§5.3)
+    // region lab2b: answer the proposal in this step, as `Effect::Answer` describes; a command that you accept must not wait for a heartbeat (§5.3)
     pub(super) fn on_propose(&mut self, id: u64, command: Vec<u8>, out: &mut Vec<Effect>) {
         // Only the leader creates entries, so an index and a term identify one command (§5.3).
         if self.role != Role::Leader {
@@ -75,8 +73,9 @@ impl Core {
         self.replicate_all(out);
     }
 
-    /// Sends every other server the entries and the commit index that it is missing.
-    // region lab2b: replicate to every other server (§5.3)
+    /// Sends every other server the entries and the commit index that it is missing. The kit also
+    /// calls it after each heartbeat.
+    // region lab2b: leave no other server waiting for something that you could send now (§5.3)
     pub(super) fn replicate_all(&mut self, out: &mut Vec<Effect>) {
         for to in self.membership.others(self.me) {
             self.replicate(to, out);
@@ -85,7 +84,7 @@ impl Core {
 
     /// Sends a server the entries and the commit index that it is missing, if any, while its
     /// in-flight window has space.
-    // region lab2b: while the server is missing entries or the latest commit index and its in-flight window has space, send AppendEntries from its nextIndex on, with at most max_entries entries each (§5.3)
+    // region lab2b: send the server what it is missing, and nothing if it is up to date; obey `max_entries` and the limit on messages in flight (§5.3)
     pub(super) fn replicate(&mut self, to: Server, out: &mut Vec<Effect>) {
         let (last, commit) = (self.log.last_index(), self.commit);
         while let Some(progress) = self.progress.get_mut(&to) {
@@ -123,7 +122,9 @@ impl Core {
 
     /// Handles a follower's reply to an AppendEntries that carried entries or a commit index. Terms
     /// and the election state have already been updated.
-    // region lab2b: on success, raise matchIndex and nextIndex and try to advance the commit index; on rejection, move nextIndex back according to the hint, or by one entry if there is no hint; then continue replicating (§5.3)
+    ///
+    /// `args` is the request. `late` means that `on_entries_failed` has already been called for it.
+    // region lab2b: record what the reply proves about that server's log, and no more; commit what you can, and continue until the server is up to date (§5.3)
     pub(super) fn on_entries_reply(
         &mut self,
         from: Server,
@@ -158,17 +159,17 @@ impl Core {
         self.replicate(from, out);
     }
 
-    /// Returns the nextIndex to use after a rejection. If the leader has no entries from the
-    /// follower's conflicting term, this skips the whole term.
-    // region lab2b: if you have entries from the hint's term, resume after the last one; otherwise resume at the hint's index (end of §5.3)
+    /// Returns the nextIndex to use after a rejection with this hint.
+    // region lab2b: back up past every entry that the hint rules out, but no further (end of §5.3)
     pub(super) fn step_back(&self, hint: Conflict) -> Index {
         let last_of_term = hint.term.and_then(|term| self.log.last_of_term(term));
         last_of_term.map_or(hint.index, |index| index + 1)
     }
 
-    /// Handles a message that was lost or whose reply is overdue. The entries are resent no later
-    /// than the next heartbeat.
-    // region lab2b: remove the message from the in-flight window; reset nextIndex to the entry after matchIndex, assume that the server has not received the commit index, and probe (§5.3: retry indefinitely)
+    /// Handles a message that was lost or whose reply is overdue. Also called when the server has
+    /// restarted, even if no message is in flight. The kit calls `replicate` no later than the next
+    /// heartbeat.
+    // region lab2b: see to it that `replicate` sends again whatever the server may not have received (§5.3: retry indefinitely)
     pub(super) fn on_entries_failed(&mut self, from: Server) {
         if let Some(progress) = self.progress.get_mut(&from) {
             progress.in_flight = progress.in_flight.saturating_sub(1);
@@ -181,9 +182,9 @@ impl Core {
         }
     }
 
-    /// Commits the entries that are replicated on a quorum, if the last one is from the leader's
-    /// own term. All preceding entries are committed with it (§5.4.2).
-    // region lab2b: commit up to the highest index replicated on a quorum, if that entry is from your term (Figure 8, §5.4.2); then apply the committed entries and send the new commit index
+    /// Advances the commit index as far as is safe. The kit also calls it when the leader's own
+    /// entries have become durable.
+    // region lab2b: as a leader, commit entries once you can be sure that every future leader will have them; the service and the other servers must learn of it at once (§5.3, §5.4)
     pub(super) fn advance_commit(&mut self, out: &mut Vec<Effect>) {
         if self.role != Role::Leader {
             return;
@@ -211,7 +212,7 @@ impl Core {
 
     /// Handles the entries and the commit index of an AppendEntries message from the current
     /// leader. Terms and the election state have already been updated.
-    // region lab2b: reject the message unless your log contains the entry before the new ones; remove conflicting entries, append the missing ones, and update the commit index (Figure 2)
+    // region lab2b: accept the message only if your log then matches the leader's up to its last entry, and otherwise return a hint; lose no entry that may be committed, and commit none that may be wrong (Figure 2)
     pub(super) fn on_entries(&mut self, args: AppendArgs, out: &mut Vec<Effect>) -> AppendReply {
         // Equal terms at this index imply equal logs up to it. Check even if there are no entries
         // (§5.3).
@@ -240,7 +241,7 @@ impl Core {
     }
 
     /// Returns the hint for a leader whose entry at `index` is not in this log.
-    // region lab2b: return the term of your entry at that index and the first index of that term, or the end of your log if it is shorter (end of §5.3)
+    // region lab2b: tell the leader where the logs might still match, as `Conflict` describes (end of §5.3)
     pub(super) fn conflict_at(&self, index: Index) -> Conflict {
         // The hint lets the leader skip a whole term per round trip, instead of one entry (end of
         // §5.3).

@@ -20,7 +20,7 @@ pub(super) struct Incoming {
 
 impl Core {
     /// Handles a snapshot that the service has taken of its state at `index`.
-    // region lab2d: ignore the snapshot unless its index has been applied and is beyond the last snapshot; otherwise store it, and only then discard the log up to its index (§7)
+    // region lab2d: let the snapshot replace the start of your log, unless it is out of date or covers something that you have not delivered (§7)
     pub(super) fn on_snapshot(&mut self, index: Index, data: Vec<u8>, out: &mut Vec<Effect>) {
         // A snapshot from the leader may have overtaken this one while the service was taking it
         // (§7).
@@ -33,9 +33,9 @@ impl Core {
         self.keep(Snap { index, term, data }, out);
     }
 
-    /// Replaces the log up to the snapshot's index with the snapshot. On disk, the snapshot is
-    /// written before the log is compacted.
-    // region lab2d: compact the log in memory; emit the snapshot write, followed by the write that compacts the on-disk log (§7)
+    /// Replaces the log up to the snapshot's index with the snapshot, in memory and on disk. Pushes
+    /// its own writes, because `persist` does not see this change.
+    // region lab2d: make this your snapshot, so that a crash at any moment loses no committed entry (§7)
     pub(super) fn keep(&mut self, snap: Snap, out: &mut Vec<Effect>) {
         self.log.compact((snap.index, snap.term));
         // In the other order, a crash between the two writes would lose committed entries (§7).
@@ -46,7 +46,7 @@ impl Core {
 
     /// Sends the next snapshot chunk to a server that needs entries that have already been
     /// compacted.
-    // region lab2d: send the first chunk that the server has not acknowledged, and wait for the reply (Figure 13)
+    // region lab2d: start or resume the transfer to this server, with one chunk in flight at a time (Figure 13)
     pub(super) fn send_snapshot(&mut self, to: Server, out: &mut Vec<Effect>) {
         let Some(progress) = self.progress.get_mut(&to) else { return };
         progress.in_flight += 1;
@@ -58,7 +58,7 @@ impl Core {
     }
 
     /// Sends one chunk of the snapshot.
-    // region lab2d: send at most max_chunk bytes starting at the offset, and set done if this is the last chunk (Figure 13)
+    // region lab2d: send the part of your snapshot that starts at this offset, within `max_chunk` (Figure 13)
     pub(super) fn send_chunk(&mut self, to: Server, offset: u64, out: &mut Vec<Effect>) {
         let Some(snap) = &self.snap else { return };
         let start = (offset as usize).min(snap.data.len());
@@ -77,7 +77,7 @@ impl Core {
     }
 
     /// Handles InstallSnapshot (Figure 13).
-    // region lab2d: reject an old term; otherwise follow the leader, assemble the chunks, and install a complete snapshot that goes beyond your commit index (Figure 13)
+    // region lab2d: end up with exactly the snapshot that the current leader sent, although chunks can be lost, repeated or reordered; never go back to an older state (Figure 13)
     pub(super) fn on_install(&mut self, args: InstallArgs, out: &mut Vec<Effect>) -> InstallReply {
         if args.term < self.term {
             return InstallReply { term: self.term, received: 0, installed: false };
@@ -113,7 +113,7 @@ impl Core {
     }
 
     /// Installs a received snapshot.
-    // region lab2d: store the snapshot, set the commit index and the last applied index to its last index, and deliver it to the service (Figure 13)
+    // region lab2d: continue as if you had applied all that the snapshot covers, and see to it that the service does too (Figure 13)
     pub(super) fn install(&mut self, snap: Snap, out: &mut Vec<Effect>) {
         // Entries that follow a matching last entry stay: they may have been acknowledged (Figure
         // 13, step 6).
@@ -125,8 +125,9 @@ impl Core {
         out.push(Effect::Restore(snap));
     }
 
-    /// Handles the reply to InstallSnapshot.
-    // region lab2d: become a follower if the reply has a higher term; if the snapshot is installed, continue with the entries after it, otherwise send the next chunk (Figure 13)
+    /// Handles the reply to InstallSnapshot, which may be from an earlier term. No other function
+    /// sees it first. `late` means that `on_entries_failed` has already been called for `args`.
+    // region lab2d: record what the reply proves, as you do for AppendEntries, and continue until the server is up to date (Figure 13)
     pub(super) fn on_install_reply(
         &mut self,
         from: Server,

@@ -1,9 +1,7 @@
 //! Recovery: determines which log batches are valid after a crash.
 //!
 //! A server acknowledges only data that a completed sync has made durable. Recovery may therefore
-//! discard unsynced batches at the end of the log, but it must never discard any others. Later
-//! batches let it tell the two apart, because each one records which batches were durable when it
-//! was written.
+//! discard unsynced batches at the end of the log, but it must never discard any others.
 //!
 //! Recovery works only on the bytes of the segments. It does not read or change files.
 
@@ -15,7 +13,7 @@ use crate::segment::{HEAD, Segment};
 ///
 /// # Errors
 /// Returns an error if durable data is damaged or missing.
-// region lab5: accept every valid batch, segment by segment; the log is damaged if it has no first batch, or if it continues in a segment that is missing
+// region lab5: accept every batch of the log; tolerate whatever a crash can leave behind, and report anything else as damage
 pub fn recover(
     segments: impl Iterator<Item = Segment>,
     log: &mut Recovery<'_>,
@@ -43,7 +41,7 @@ pub fn recover(
 
 /// Accepts a segment's batches until no valid successor follows. Returns whether the log continues
 /// in the next segment.
-// region lab5: accept batches while their numbers are consecutive; the last one may indicate that the log continues in the next segment
+// region lab5: accept exactly those batches of this segment that continue the log
 fn follow(segment: &Segment, log: &mut Recovery<'_>) -> Result<bool, Damage> {
     log.enter(segment);
     while let Some(batch) = segment.batch_at(log.tail.at) {
@@ -59,9 +57,9 @@ fn follow(segment: &Segment, log: &mut Recovery<'_>) -> Result<bool, Damage> {
     Ok(false)
 }
 
-/// Looks for batches after the end of the log: in the segment that contains the end, and in all
-/// later ones.
-// region lab5: a batch found after the end proves that the log is damaged if the missing batch was already durable when the later one was written; otherwise it is a leftover and must be erased
+/// Examines what follows the end of the log, in the segment that contains the end or in a later
+/// one.
+// region lab5: report damage if this segment proves that acknowledged data is missing; otherwise see to it that nothing in it can later be mistaken for part of the log
 fn look_behind(segment: &Segment, log: &mut Recovery<'_>) -> Result<(), Damage> {
     let is_last = segment.number == log.tail.segment;
     for later in segment.batches_after(if is_last { log.tail.at } else { HEAD }) {

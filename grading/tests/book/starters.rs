@@ -1,0 +1,133 @@
+//! Checks the pages of generated starters, as students get them.
+
+use super::page::Page;
+use super::{assert_no_problems, broken_links, check_links};
+use crate::{files, root};
+use grading::book::tables;
+use labs::files::Files;
+use labs::student_files::StudentFiles;
+use starter::course::Course;
+use starter::{Handout, Style};
+
+const STYLES: [Style; 2] = [Style::Guided, Style::Open];
+/// Commands that only the course's own tree has.
+const INSTRUCTOR_COMMANDS: [&str; 4] =
+    ["cargo grade", "cargo kit", "cargo labs starter", "cargo labs check-starter"];
+
+fn generate(style: Style, course: Option<&Course>) -> Files {
+    starter::generate(root(), &Handout { style, course, ..Handout::default() }).expect("a starter")
+}
+
+/// Returns the path and text of each page and of each file with hints.
+fn pages(files: &Files) -> impl Iterator<Item = (&str, &str)> {
+    let is_page = |path: &str| path.ends_with(".md") || path.starts_with("labs/hints/");
+    let pages = files.iter().filter(move |(path, _)| is_page(path));
+    pages.map(|(path, bytes)| (path.as_str(), std::str::from_utf8(bytes).expect("a page is UTF-8")))
+}
+
+/// The other pages are about the production store, and also describe how it is developed.
+fn is_about_the_labs(path: &str) -> bool {
+    ["README.md", "AGENTS.md"].contains(&path) || path.starts_with("labs/")
+}
+
+/// Returns the paths, packages and commands on a page that the starter lacks.
+fn missing_names(starter: &Files, text: &str) -> Vec<String> {
+    let has_path = |path: &str| {
+        let folder = format!("{}/", path.trim_end_matches('/'));
+        starter.contains_key(path) || starter.keys().any(|file| file.starts_with(&folder))
+    };
+    let has_package = |name: &str| {
+        let line = format!("\nname = \"{name}\"");
+        let mut manifests = starter.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));
+        manifests.any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(&line))
+    };
+    let is_created = |name: &str| {
+        name.starts_with("target/")
+            || text.contains(&format!("New file `{name}`"))
+            || text.contains(&format!("cargo labs new {name}"))
+    };
+
+    let commands = INSTRUCTOR_COMMANDS.into_iter().filter(|command| text.contains(command));
+    let mut missing: Vec<&str> = commands.collect();
+    for (_, code) in Page::parse(text).code {
+        let is_path = code.contains('/') && !code.contains([' ', '<', '*', '…', ':', '$']);
+        if is_path && !has_path(code) {
+            missing.push(code);
+        }
+        let package = code.strip_prefix("cargo test -p ").and_then(|rest| rest.split(' ').next());
+        missing.extend(package.filter(|name| !has_package(name)));
+    }
+    missing.into_iter().filter(|name| !is_created(name)).map(str::to_owned).collect()
+}
+
+#[test]
+fn links_paths_and_commands_exist_in_every_kind_of_starter() {
+    let list = StudentFiles::load(root()).expect("the list of students' files is readable");
+    let tests = tables::tests(&files());
+    let mut courses = vec![("all", None)];
+    for parts in ["'lab1'", "'lab2a'", "'lab1', 'lab2'", "'lab1', 'lab2', 'lab3a', 'lab4a'"] {
+        let text = format!("parts = [{parts}]\nstore = false");
+        let course = Course::parse(&text, &list, tests.clone()).expect("it is valid");
+        courses.push((parts, Some(course)));
+    }
+
+    let mut problems = Vec::new();
+    for (parts, course) in &courses {
+        for style in STYLES {
+            let starter = generate(style, course.as_ref());
+            check_links(&starter);
+            for (path, text) in pages(&starter) {
+                let mut found = broken_links(&starter, path, text);
+                if is_about_the_labs(path) {
+                    let names = missing_names(&starter, text);
+                    found.extend(names.iter().map(|name| format!("{path}: no `{name}`")));
+                }
+                problems.extend(found.iter().map(|text| format!("{style:?}, {parts}: {text}")));
+            }
+        }
+    }
+    assert_no_problems(&problems);
+}
+
+#[test]
+fn missing_links_paths_and_commands_are_found() {
+    let starter = Files::from([("raft/Cargo.toml".to_owned(), b"\nname = \"raft\"".to_vec())]);
+    let text = "`raft/`, `raft/src`, `cargo test -p raft`, `cargo test -p kv`, `cargo kit page`";
+    assert_eq!(missing_names(&starter, text), ["cargo kit", "raft/src", "kv"]);
+    assert_eq!(
+        broken_links(&starter, "README.md", "[a](raft/Cargo.toml) [b](labs/COMMANDS.md)"),
+        ["README.md:1: labs/COMMANDS.md does not exist"]
+    );
+}
+
+/// A starter turns such a link into plain text, which then refers to nothing.
+#[test]
+fn no_page_links_to_one_that_students_lack() {
+    let starter = generate(Style::Guided, None);
+    let mut sources = files();
+    for name in ["README.md", "AGENTS.md"] {
+        sources.insert(name.to_owned(), sources[&format!("labs/starter/src/added/{name}")].clone());
+    }
+    let handouts =
+        pages(&sources).filter(|(path, _)| is_about_the_labs(path) && starter.contains_key(*path));
+    let problems = handouts.flat_map(|(path, text)| broken_links(&starter, path, text));
+    assert_no_problems(&problems.collect::<Vec<_>>());
+}
+
+#[test]
+fn the_first_chapter_quotes_a_real_stub() {
+    for style in STYLES {
+        let starter = generate(style, None);
+        let chapter = String::from_utf8_lossy(&starter["labs/book/src/start.md"]);
+        let quote = chapter.split("\nnot implemented: ").nth(1).expect("it quotes a stub");
+        let quote = quote.split(")\n```").next().unwrap_or_default().replace('\n', " ");
+        let (message, location) = quote.rsplit_once(" (").expect("it ends with a location");
+        let (path, line) = location.split_once(':').expect("it has a line number");
+
+        let source = String::from_utf8_lossy(&starter[path]);
+        let literal = format!("\"{message}\"");
+        let (before, _) = source.split_once(&literal).unwrap_or_else(|| panic!("no stub: {quote}"));
+        let (before, _) = before.rsplit_once("not_implemented!").expect("it is in a stub");
+        assert_eq!(line, before.lines().count().to_string(), "update start.md: {quote}");
+    }
+}
