@@ -1,6 +1,7 @@
 //! Connects a stream to a service. Each client of the server's own protocol gets a session.
 
 use crate::access::session::Sessions;
+use crate::requests::results::MAX_MESSAGE_BYTES;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
 use kv_cluster::protocol::NodeRpc;
@@ -17,9 +18,6 @@ use tarpc::context::Context;
 use tarpc::server::Serve;
 use tarpc::{RequestName, ServerError};
 use tracing::Instrument;
-
-/// The maximum message size. Commands and snapshot chunks are far smaller.
-const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Handles a stream after the handshake until it ends.
 pub(crate) type ConnectionHandler =

@@ -8,7 +8,12 @@ use crate::requests::store_server::{LEADER_TIMEOUT, StoreServer, to_client_error
 use bytesize::ByteSize;
 use kv_cluster::protocol::{NodeError, StoreResult};
 use kv_store::{Answer, Operation, Revision, Scan, Store};
+use postcard::experimental::serialized_size;
 use tokio::sync::SemaphorePermit;
+
+/// The maximum size of a message on the port for servers and `kv`. Commands and snapshot chunks are
+/// far smaller.
+pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Returns the message for a watch that has reached a revision with too many events.
 pub(crate) fn too_many_events(revision: Revision) -> String {
@@ -17,6 +22,19 @@ pub(crate) fn too_many_events(revision: Revision) -> String {
          a response. Read the keys again, and watch from revision {}",
         revision + 1
     )
+}
+
+/// Refuses an answer that the client's protocol cannot carry. HTTP and etcd's API have no limit.
+fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
+    let is_native = labrpc::incoming().is_some();
+    if !is_native || serialized_size(answer).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES) {
+        return Ok(());
+    }
+    Err(NodeError::Invalid(format!(
+        "the response exceeds the limit of {}, so the request was not applied. Ask for fewer keys at \
+         a time",
+        ByteSize(MAX_MESSAGE_BYTES as u64).display().iec()
+    )))
 }
 
 impl StoreServer {
@@ -68,7 +86,9 @@ impl StoreServer {
     ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
         self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
         // If the operation is invalid, the write itself reports that.
-        let _ = self.scan(operation.dry_run(), None).await?;
+        if let Ok(answer) = self.scan(operation.dry_run(), None).await? {
+            check_message_size(&answer)?;
+        }
 
         let mut permit = None;
         self.replica.pacer.collect(true, &mut permit).await;
