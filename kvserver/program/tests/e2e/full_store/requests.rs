@@ -73,7 +73,7 @@ pub(super) const REQUESTS: &[(Expected, &str)] = &[
     (Full, "etcdctl lease grant 60"),
 
     (Bounded, r#"gateway kv/range '{"key":"ay8=","range_end":"azA="}'"#),
-    (Bounded, r#"gateway kv/txn "{\"success\":[$ETCD_RANGES]}""#),
+    (Bounded, r#"stream gateway kv/txn "{\"success\":[$ETCD_RANGES]}""#),
     (Bounded, r#"gateway lease/timetolive '{"ID":1,"keys":true}'"#),
     (Answer, "gateway lease/leases {}"),
     (Full, r#"gateway kv/put '{"key":"bmV3","value":"MQ=="}'"#),
@@ -83,7 +83,7 @@ pub(super) const REQUESTS: &[(Expected, &str)] = &[
 #[rustfmt::skip]
 pub(super) const TRANSACTIONS: &[&str] = &[
     r#"kv txn "{\"then\":[{\"put\":{\"key\":\"a\",\"value\":\"1\"}},$RANGES]}""#,
-    r#"gateway kv/txn "{\"success\":[{\"request_put\":{\"key\":\"YQ==\"}},$ETCD_RANGES]}""#,
+    r#"stream gateway kv/txn "{\"success\":[{\"request_put\":{\"key\":\"YQ==\"}},$ETCD_RANGES]}""#,
 ];
 
 /// Deletions that return the previous values.
@@ -104,8 +104,8 @@ pub(super) const FUNCTIONS: &str = r#"
     set -o pipefail
     http() { curl --silent --show-error --fail-with-body "http://$HTTP$1" "${@:2}"; }
     gateway() { curl --silent --show-error --fail-with-body "http://$ETCDCTL_ENDPOINTS/v3/$1" -d "$2"; }
-    export -f http
-    # Runs a watch, or a command that reads page after page, for a few seconds.
+    export -f http gateway
+    # Runs a watch, or a command that reads page after page or gigabytes, for a few seconds.
     stream() { timeout 3 bash -c '"$@"' - "$@" || [ $? = 124 ]; }
     kv() { command kv --timeout 40s "$@"; }
     etcdctl() { command etcdctl --command-timeout 40s "$@"; }

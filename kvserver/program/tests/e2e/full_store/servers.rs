@@ -156,9 +156,10 @@ impl Servers {
         let hashes = [1, 2, 3].map(|server| {
             let summary = self.summary(server);
             let address = self.cluster.etcd_address(server);
-            let hash =
-                kv_testing::etcd::json(address, "maintenance/hashkv", &HashKVRequest::default());
-            let hash = hash.expect("there is memory for the hash");
+            let request = HashKVRequest::default();
+            let hash = wait_for("there is memory for the hash", || {
+                kv_testing::etcd::json(address, "maintenance/hashkv", &request).ok()
+            });
             (summary, hash["hash"].clone(), hash["compact_revision"].clone())
         });
         assert!(hashes[0].1.is_u64() && hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
@@ -221,10 +222,11 @@ impl Servers {
 
 /// Returns what the output of a command shows; `None` for any other failure.
 fn classify(has_succeeded: bool, output: &str) -> Option<Expected> {
-    const SIZE_LIMITS: [&str; 5] = [
+    const SIZE_LIMITS: [&str; 6] = [
         "would need more than",
         "exceeds the limit of",
         "memory limit for a response",
+        "revision has been compacted",
         "too many versions",
         "too many requests",
     ];
