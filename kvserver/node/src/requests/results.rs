@@ -25,7 +25,7 @@ pub(crate) fn too_many_events(revision: Revision) -> String {
 }
 
 /// Refuses an answer that the client's protocol cannot carry. HTTP and etcd's API have no limit.
-fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
+pub(super) fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
     let is_native = labrpc::incoming().is_some();
     if !is_native || serialized_size(answer).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES) {
         return Ok(());

@@ -9,6 +9,7 @@ use crate::replication::{
 };
 use crate::requests::capacity::Capacity;
 use crate::requests::node_machine::NodeMachine;
+use crate::requests::results::check_message_size;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
@@ -458,6 +459,7 @@ impl StoreServer {
         }
 
         let answer = self.scan(operation.clone(), None).await?;
+        answer.iter().try_for_each(check_message_size)?;
         finish_get(traced, || read_outcome(&answer, false));
         Ok(answer)
     }

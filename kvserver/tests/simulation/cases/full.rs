@@ -24,6 +24,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, the_quota_of_a_member_counts_while_it_is_down),
     case!(3, newer_commands_work_while_a_member_is_down),
     case!(3, the_limit_on_results_does_not_change_what_a_transaction_does),
+    case!(1, a_transaction_is_refused_if_its_response_exceeds_a_message),
     case!(1, a_watch_ends_at_a_revision_with_too_many_events),
     case!(3, a_snapshot_replaces_the_data_if_there_is_no_memory_for_both),
     case!(1, the_log_gives_way_before_writes_are_refused),
@@ -150,6 +151,16 @@ async fn the_limit_on_results_does_not_change_what_a_transaction_does(servers: &
     let late = late.expect("s1 is running").map(drop);
     let is_applied = servers.read(1, "late", Consistency::Strong).await.as_deref() == Ok("1");
     assert_eq!(is_applied, late == Err(NodeError::Unknown), "{late:?}");
+}
+
+async fn a_transaction_is_refused_if_its_response_exceeds_a_message(servers: &Servers) {
+    servers.start().await;
+    write(servers, "large", 200_000).await.expect("there is no quota");
+    let reads = vec![Operation::Read(Read::of(Keys::all())); 100];
+    for operations in [reads.clone(), [vec![put("a", "1", 0)], reads].concat()] {
+        assert_fails_with(execute(servers, transaction(operations)).await, "limit of 16.0 MiB");
+    }
+    assert_eq!(servers.read(1, "a", Consistency::Strong).await.as_deref(), Ok(""));
 }
 
 async fn a_watch_ends_at_a_revision_with_too_many_events(servers: &Servers) {
