@@ -319,7 +319,9 @@ pub fn packages<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<String> 
 
 /// Returns the names of a package's scenarios, read from its sources.
 pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
-    let folder = format!("{package}/tests/labs/");
+    let project = format!("{}/{package}", scenario::PROJECTS_DIR);
+    let is_project = files.contains_key(&format!("{project}/Cargo.toml"));
+    let folder = format!("{}/tests/labs/", if is_project { &project } else { package });
     let is_name = |text: &&str| {
         let ch = |ch: char| ch.is_ascii_alphanumeric() || ch == '_';
         text.starts_with("lab") && text.contains('_') && text.chars().all(ch)

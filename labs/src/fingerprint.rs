@@ -8,6 +8,7 @@
 use crate::files::Files;
 use crate::kit_files::crates::{self, MANIFEST, Manifest};
 use crate::kit_files::folders_of;
+use crate::student_files::{self, StudentFiles, project_of_file};
 use anyhow::{Context, anyhow};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::collections::BTreeSet;
@@ -93,16 +94,23 @@ pub fn tested_dirs(package: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns the labs' packages in `files` that have scenarios, in order.
+/// Returns the names of the labs' packages in `files` that have scenarios, in order.
 pub fn packages(files: &Files) -> Vec<String> {
-    let package = |path: &String| path.strip_suffix("/tests/labs/main.rs").map(str::to_owned);
-    files
-        .keys()
-        .filter_map(package)
-        .filter(|package| !package.starts_with(scenario::PROJECTS_DIR))
+    let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes));
+    let list = StudentFiles::parse(&list.unwrap_or_default());
+    let mut packages = Vec::new();
+    for folder in files.keys().filter_map(|path| path.strip_suffix("/tests/labs/main.rs")) {
+        let project = project_of_file(folder);
         // Examples of projects have only a template of their manifest.
-        .filter(|package| !files.contains_key(&format!("{package}/Cargo.toml.in")))
-        .collect()
+        let is_lab = match project {
+            Some(name) => list.as_ref().is_ok_and(|list| list.projects().contains(name)),
+            None => !files.contains_key(&format!("{folder}/Cargo.toml.in")),
+        };
+        if is_lab {
+            packages.push(project.unwrap_or(folder).to_owned());
+        }
+    }
+    packages
 }
 
 /// Returns the hash of the `is_included` files.

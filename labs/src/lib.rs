@@ -12,6 +12,7 @@ pub mod demo;
 pub mod doctor;
 pub mod error;
 pub mod explore;
+mod extra_parts;
 pub mod files;
 pub mod fingerprint;
 pub mod forbidden;

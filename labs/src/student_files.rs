@@ -5,6 +5,7 @@
 
 use anyhow::{Context, anyhow, bail};
 use serde::{Deserialize, Serialize};
+use std::ops::Not;
 use std::path::{Component, Path};
 
 /// The path of the list, relative to the workspace root.
@@ -15,6 +16,8 @@ pub const SOLVED_PARTS_PATH: &str = "labs/solved-parts.txt";
 pub const CORE_DIR: &str = "raft/src/core/";
 /// The file that holds a student-designed core. Submitting it selects the open style.
 pub const OWN_CORE: &str = "raft/src/core/own_core.rs";
+/// The start of a line with a [hidden](hide_settings) setting.
+const HIDDEN_SETTING: &str = "#setting ";
 
 /// The list of student files.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -31,13 +34,65 @@ pub struct StudentFiles {
 }
 
 /// A part of the course.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Part {
     /// The name, for example `lab2a`.
     pub lab: String,
     /// The paths of the files, relative to the workspace root.
     pub files: Vec<String>,
+    /// Whether it is graded only on request. No other lab builds on it.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub optional: bool,
+    /// Whether it is outside the sequence of the other labs.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub standalone: bool,
+    /// Whether its project's tests can be judged from another process.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub apart: bool,
+    /// The part that students test with scripts, if that is all they write.
+    pub scripts_for: Option<String>,
+    /// Whether its tests use real files and processes.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub real_disk: bool,
+}
+
+impl Part {
+    /// Returns whether students write only Raft's core in this part.
+    pub fn is_core(&self) -> bool {
+        self.files.iter().all(|file| file.starts_with(CORE_DIR))
+    }
+
+    /// Returns whether both are parts of one project, or of one numbered lab such as lab 0.
+    pub fn shares_lab(&self, other: &Part) -> bool {
+        let lab = crate::points::lab(&self.lab);
+        let is_same_project = self.project().is_some() && self.project() == other.project();
+        is_same_project || (!lab.is_empty() && lab == crate::points::lab(&other.lab))
+    }
+
+    /// Returns the package in `labs/projects` that has its files, if there is one.
+    pub fn project(&self) -> Option<&str> {
+        self.files.iter().find_map(|file| project_of_file(file))
+    }
+}
+
+/// Returns the package in `labs/projects` that has this file, if there is one.
+pub fn project_of_file(file: &str) -> Option<&str> {
+    file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
+}
+
+/// Returns the list as a starter has it. The `upgrade` command of 0.4.0 and earlier reads the new
+/// starter's list, and refuses settings that it does not know, so they look like comments there.
+pub fn hide_settings(list: &str) -> String {
+    let mut text = String::new();
+    for line in list.split_inclusive('\n') {
+        let key = line.split('=').next().unwrap_or_default().trim();
+        if ["optional", "standalone", "apart", "scripts-for", "real-disk"].contains(&key) {
+            text += HIDDEN_SETTING;
+        }
+        text += line;
+    }
+    text
 }
 
 impl StudentFiles {
@@ -50,12 +105,20 @@ impl StudentFiles {
 
     /// Parses the list.
     pub fn parse(text: &str) -> anyhow::Result<StudentFiles> {
-        let list: StudentFiles = toml_edit::de::from_str(text)
+        let text = text.replace(&format!("\n{HIDDEN_SETTING}"), "\n");
+        let list: StudentFiles = toml_edit::de::from_str(&text)
             .map_err(|error| anyhow!("{PATH}: {}", error.to_string().trim_end()))?;
         let parts: Vec<&Part> = list.all().collect();
         for (index, part) in parts.iter().enumerate() {
             if parts[..index].iter().any(|earlier| earlier.lab == part.lab) {
                 bail!("{PATH}: duplicate part {}: use one table per part", part.lab);
+            }
+            if (part.standalone || part.apart) && part.project().is_none() {
+                bail!(
+                    "{PATH}: {} cannot be `standalone` or `apart`: its files are not in {}",
+                    part.lab,
+                    scenario::PROJECTS_DIR
+                );
             }
             for file in &part.files {
                 let is_inside = Path::new(file)
@@ -79,7 +142,7 @@ impl StudentFiles {
             let is_core = |file: &&String| file.starts_with(CORE_DIR);
             let own_core = part.files.iter().find(is_core).map(|_| OWN_CORE.to_owned());
             let others = part.files.iter().filter(|file| !is_core(file)).cloned();
-            Part { lab: part.lab.clone(), files: own_core.into_iter().chain(others).collect() }
+            Part { files: own_core.into_iter().chain(others).collect(), ..part.clone() }
         };
         StudentFiles {
             parts: self.parts.iter().map(to_open_style).collect(),
@@ -101,6 +164,24 @@ impl StudentFiles {
             let known_labs: Vec<&str> = self.parts.iter().map(|part| part.lab.as_str()).collect();
             format!("unknown part `{lab}`; known parts: {}", known_labs.join(", "))
         })
+    }
+
+    /// Returns the part with this name, if it has been handed out.
+    pub fn part(&self, lab: &str) -> Option<&Part> {
+        self.parts.iter().find(|part| part.lab == lab)
+    }
+
+    /// Returns a part and those before it in its sequence. A standalone lab is a sequence of its
+    /// own.
+    ///
+    /// # Errors
+    /// See [`position`](Self::position).
+    pub fn up_to(&self, lab: &str) -> anyhow::Result<Vec<&Part>> {
+        let position = self.position(lab)?;
+        let last = &self.parts[position];
+        let mut parts = Vec::from_iter(&self.parts[..=position]);
+        parts.retain(|part| if last.standalone { part.shares_lab(last) } else { !part.standalone });
+        Ok(parts)
     }
 
     /// Returns whether this file belongs to this part.

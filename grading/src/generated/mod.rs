@@ -33,8 +33,10 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let sources = Sources::read(&course.workspace.root, &course.files)?;
     let is_selected = |generated: &GeneratedMutant| {
+        // The sample and its explanations cover only the labs that have a fixed design.
+        let is_sampled = [RAFT, SERVICES].contains(&generated.package.as_str());
         generated.is_student_code
-            && (arguments.only.is_empty()
+            && (arguments.only.is_empty() && is_sampled
                 || arguments.only.iter().any(|filter| generated.matches(filter)))
     };
     let selected = sources.generate(is_selected)?;
@@ -136,7 +138,7 @@ fn run_all(
             suite.scenarios.retain(|scenario| !scenario.seeded && parts.contains(&scenario.part));
         }
     }
-    let runner = run::Runner::new(&suites, arguments)?;
+    let runner = run::Runner::new(&suites, sources, arguments)?;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let numbered_mutants: Vec<(usize, GeneratedMutant)> = (1..).zip(mutants).collect();
     let work = |_, (number, mutant): &(usize, GeneratedMutant)| {

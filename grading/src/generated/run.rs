@@ -13,6 +13,7 @@ use labs::run::{Suite, default_jobs};
 use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use mutants::coverage::covered_blocks;
 use mutants::program::MUTANT_VAR;
+use mutants::sources::Sources;
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,9 +27,6 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 /// If a mutant's traces match the reference's for this many seeds, the remaining seeds are skipped,
 /// unless `--full` is given.
 const IDENTICAL_SEEDS: u64 = 3;
-
-/// The part whose scenarios also start real servers.
-const REAL_SERVER_PART: &str = "lab5";
 
 /// The result for one mutant.
 #[derive(Clone, Debug)]
@@ -56,6 +54,8 @@ pub(super) struct Runner<'a> {
     full: bool,
     /// Whether a mutant faces only the scenarios of its own part.
     own_part: bool,
+    /// The parts whose scenarios also start real servers.
+    real_disk_parts: BTreeSet<String>,
     /// The trace hash of each of the reference's runs.
     reference: BTreeMap<(String, u64), String>,
     /// The markers of the blocks that each scenario enters.
@@ -68,6 +68,7 @@ impl<'a> Runner<'a> {
     /// Runs the reference, and creates a runner that compares mutants with it.
     pub(super) fn new(
         suites: &'a [Suite],
+        sources: &Sources,
         arguments: &GeneratedArguments,
     ) -> Result<Runner<'a>, CliError> {
         let GeneratedArguments { full, own_part, .. } = *arguments;
@@ -108,7 +109,10 @@ impl<'a> Runner<'a> {
         parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
             covered.insert(name, marks);
         })?;
+        let parts = scenarios.iter().filter_map(|(_, scenario)| sources.part(&scenario.part));
+        let real_disk_parts = parts.filter(|part| part.real_disk).map(|part| part.lab.clone());
         Ok(Runner {
+            real_disk_parts: real_disk_parts.collect(),
             suites,
             seeds,
             full,
@@ -148,7 +152,7 @@ impl<'a> Runner<'a> {
                     && differing_runs.is_empty()
                     && !self.full
                     && !self.own_part
-                    && mutant.lab != REAL_SERVER_PART
+                    && !self.real_disk_parts.contains(&mutant.lab)
                 {
                     break;
                 }
@@ -236,7 +240,7 @@ impl<'a> Runner<'a> {
         // Until a run enters the changed block, a mutant behaves like the reference.
         let reaches_change = |scenario: &&Listed| {
             // Real servers run as separate programs, which do not contain the mutants.
-            (scenario.part != REAL_SERVER_PART || mutant.lab == REAL_SERVER_PART)
+            (!self.real_disk_parts.contains(&scenario.part) || mutant.lab == scenario.part)
                 && self
                     .covered_blocks
                     .get(&scenario.name)

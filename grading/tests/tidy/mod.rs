@@ -175,7 +175,7 @@ raftlab-lesson: chaos raft raftlab-kvserver
 raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
 adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
 protocol: labrpc raftlab-tokio tracecheck tracecheck-rules
-protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck tracecheck-rules
+protocol-sim: adversary labrpc labrpc-sim protocol raftlab-tokio scenario tracecheck tracecheck-rules
 monitors: labrpc raftlab-types scenario tracecheck-judge
 raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
 raft-explore: labrpc raft raft-tables raftlab-types scenario

@@ -13,6 +13,9 @@ use syn::visit::{self, Visit};
 
 /// The start of a marker line, after the indentation.
 const MARKER: &str = "// region";
+/// The first and last line of a block of other solution code, such as types or a trait's methods.
+const SOLUTION_MARKER: &str = "// solution";
+const SOLUTION_END: &str = "// end of solution";
 /// The line width at which rustfmt wraps.
 const MAX_LINE_WIDTH: usize = 100;
 
@@ -149,6 +152,44 @@ pub fn replace_bodies<'a>(
     }
     out.push_str(&text[copied_until..]);
     out
+}
+
+/// Returns the file without the lines from `// solution PART: TASK` to `// end of solution`, and
+/// those lines. The task takes their place.
+///
+/// # Errors
+/// Returns an error if such a block has no end.
+pub fn split_solutions(text: &str, lab: &str) -> Result<(String, String), MarkerError> {
+    let marker = format!("{SOLUTION_MARKER} {lab}: ");
+    let (mut kept, mut withheld) = (String::new(), String::new());
+    let mut first_line = None;
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        if first_line.is_none() && line.trim_start().starts_with(&marker) {
+            kept += &line.replacen(SOLUTION_MARKER, "//", 1);
+            first_line = Some(number);
+        } else if first_line.is_none() {
+            kept += line;
+        } else if line.trim() == SOLUTION_END {
+            first_line = None;
+        } else {
+            withheld += line;
+        }
+    }
+    match first_line {
+        None => Ok((kept, withheld)),
+        Some(line) => Err(MarkerError {
+            line,
+            message: format!("this block has no end; add the line `{SOLUTION_END}`"),
+        }),
+    }
+}
+
+/// Returns the line of each block's marker, and the part that it names.
+pub fn solution_markers(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.lines()).filter_map(|(number, line)| {
+        let rest = line.trim_start().strip_prefix(SOLUTION_MARKER)?;
+        Some((number, parse_lab_and_description(rest)?.0))
+    })
 }
 
 /// Returns a body that fails with the region's sentence, formatted as rustfmt would format it.

@@ -4,15 +4,9 @@ use crate::regions;
 use crate::{Body, Mutant, Names};
 use labs::error::CliError;
 use labs::files::Files;
-use labs::student_files::StudentFiles;
+use labs::student_files::{Part, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-
-/// In this part, students write scripts instead of code.
-const SCRIPT_PART: &str = "lab4b";
-/// The parts whose scenarios are in the `raft` package. All other parts have their scenarios in
-/// `kvserver`.
-pub const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
 
 /// A generated mutant and its location.
 #[derive(Clone, Debug)]
@@ -84,6 +78,7 @@ struct Source {
 pub struct Sources {
     files: BTreeMap<String, Source>,
     names: Names,
+    list: StudentFiles,
 }
 
 impl Sources {
@@ -107,7 +102,7 @@ impl Sources {
             }
         }
         let mut files = BTreeMap::new();
-        for part in student_files.parts.iter().filter(|part| part.lab != SCRIPT_PART) {
+        for part in student_files.parts.iter().filter(|part| part.scripts_for.is_none()) {
             for path in &part.files {
                 let Some(text) = text(path) else { continue };
                 let parse_error =
@@ -129,7 +124,12 @@ impl Sources {
                 files.entry(path.clone()).or_insert(Source { package, text, bodies, labs });
             }
         }
-        Ok(Sources { files, names })
+        Ok(Sources { files, names, list: student_files })
+    }
+
+    /// Returns a part of the course.
+    pub fn part(&self, lab: &str) -> Option<&Part> {
+        self.list.part(lab)
     }
 
     /// Returns the text of a file.
@@ -168,8 +168,7 @@ impl Sources {
             let blocks = crate::program::blocks(&source.text).map_err(parse_error)?;
             let generated = result.mutants.into_iter().map(|mutant| {
                 let (lab, is_student_code) = source.labs[mutant.body].clone();
-                let package =
-                    if RAFT_PARTS.contains(&lab.as_str()) { "raft" } else { "kvserver" }.to_owned();
+                let package = self.part(&lab).map_or("", tested_package).to_owned();
                 let function = source.bodies[mutant.body].name.clone();
                 let block = crate::program::block_name(path, &blocks, &mutant.at);
                 GeneratedMutant {
@@ -186,6 +185,11 @@ impl Sources {
         }
         Ok(mutants)
     }
+}
+
+/// Returns the package that has a part's scenarios.
+fn tested_package(part: &Part) -> &str {
+    part.project().unwrap_or(if part.is_core() { "raft" } else { "kvserver" })
 }
 
 /// Returns the name of the package that contains this file, read from its manifest.

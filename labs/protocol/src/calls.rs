@@ -42,6 +42,11 @@ pub trait Network {
 
     /// Passes the requests for `service` to `handler`.
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>);
+
+    /// Returns the connection to the node's [device](crate::Node::call_device), if it has one.
+    fn device(&self) -> Option<Rc<dyn Wire>> {
+        None
+    }
 }
 
 /// The caller's end of a connection. After an error, the server may or may not have handled the

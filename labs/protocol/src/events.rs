@@ -96,6 +96,14 @@ pub fn record_with<T>(
     result
 }
 
+/// Writes this thread's events to `recorder` from now on, unless they are recorded already. This is
+/// for a process that runs one node of a simulation.
+pub fn record_by_default(recorder: Recorder) {
+    STATE.with_borrow_mut(|state| {
+        state.source.get_or_insert_with(|| Rc::new(move || Some(recorder.clone())));
+    });
+}
+
 /// Returns the first line of the trace of a run with so many servers.
 pub fn header(run: RunId, servers: u8) -> Header {
     let servers: Vec<Server> = (1..=servers).map(Server).collect();

@@ -28,7 +28,11 @@ pub use tracecheck_rules::{
 };
 
 #[doc(hidden)]
-pub use {events::STATE_TARGET, linearizability::unchecked_model, tracing};
+pub use {
+    events::{STATE_TARGET, record_by_default},
+    linearizability::unchecked_model,
+    tracing,
+};
 
 /// Publishes the node's state, which reports and the viewer show until the next call. Takes fields
 /// like `tracing::info!`: `publish!(balance, pending = queue.len())`.

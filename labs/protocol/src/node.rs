@@ -3,7 +3,7 @@
 use crate::calls::{Network, Service, Stub};
 use crate::record;
 use labrpc::schema::{self, Event, Server};
-use labrpc::{Disk, Host};
+use labrpc::{Disk, Host, Packet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
@@ -86,6 +86,23 @@ impl Node {
     /// that [serves](Self::serve) something.
     pub fn connect_to<Request, Response>(&self, to: schema::Node) -> Stub<Request, Response> {
         Stub::new(self.host.recorder().clone(), self.network.clone(), to)
+    }
+
+    /// Calls the device that a test provides, such as a shared file system. The call does not use
+    /// the network, so it is never lost or repeated, and only the device records it.
+    ///
+    /// # Panics
+    /// Panics if there is no device of these types. Only the simulation has devices.
+    pub async fn call_device<Response: DeserializeOwned>(
+        &self,
+        request: &impl Serialize,
+    ) -> Response {
+        let device = self.network.device().expect("only simulated nodes have a device");
+        let packet = Packet { from: self.id(), stamp: None, body: labrpc::encode(request) };
+        match device.call(packet).await {
+            Ok(reply) => labrpc::decode(&reply.body).expect("the device has another response type"),
+            Err(error) => panic!("cannot call the device: {error:?}"),
+        }
     }
 
     /// Appends a record to the disk, and returns once it is durable. After an earlier crash, it may

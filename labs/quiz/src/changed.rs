@@ -54,9 +54,9 @@ impl MutatedProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        let position_of = |lab: &str| student_files.parts.iter().position(|part| part.lab == lab);
+        let parts = student_files.up_to(part).unwrap_or_default();
         let candidates =
-            sources.generate(|change| position_of(&change.lab) <= position_of(part))?;
+            sources.generate(|change| parts.iter().any(|part| part.lab == change.lab))?;
         let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
         let Some(first) = candidates.first() else {
             return Err(unknown_part_error(&student_files, part));
@@ -172,8 +172,8 @@ fn unknown_part_error(student_files: &StudentFiles, part: &str) -> CliError {
     let names: Vec<&str> = student_files
         .parts
         .iter()
+        .filter(|part| part.scripts_for.is_none())
         .map(|part| part.lab.as_str())
-        .filter(|lab| *lab != "lab4b")
         .collect();
     CliError::usage(format!(
         "no questions for part `{part}`; available parts: {}",

@@ -9,8 +9,8 @@ use crate::steps::StepQuiz;
 use anyhow::Context;
 use labs::cli::StepArguments;
 use labs::error::CliError;
+use labs::student_files::{Part, StudentFiles};
 use labs::targets::Workspace;
-use mutants::sources::RAFT_PARTS;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
 
@@ -38,8 +38,10 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let seed = arguments.seed();
     let part = arguments.part.as_str();
     let count = arguments.count.get();
+    let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+    let is_core = list.part(part).is_some_and(Part::is_core);
     let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
-        if RAFT_PARTS.contains(&part) && !arguments.page && !arguments.runs {
+        if is_core && !arguments.page && !arguments.runs {
             let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
             Box::new(move |number| quiz.question(number))
         } else {

@@ -11,19 +11,16 @@ use crate::error::CliError;
 use crate::files::Files;
 use crate::forbidden::find_forbidden;
 use crate::points::lab as lab_of;
-use crate::student_files::{Part, StudentFiles};
+use crate::student_files::{Part, StudentFiles, project_of_file};
 use crate::suggest;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The directory that contains Raft's source files.
 pub const RAFT_DIR: &str = "raft/src/";
 
-/// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
-pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b", "lab6c"];
-
 impl StudentFiles {
     /// Returns the parts whose names start with one of these prefixes. Without any, returns all
-    /// except [`OPTIONAL_PARTS`].
+    /// except the optional ones.
     ///
     /// # Errors
     /// Returns an error if a prefix matches no part.
@@ -34,7 +31,7 @@ impl StudentFiles {
             return Err(CliError::usage(suggest::unknown_prefix(unknown, &parts)));
         }
         parts.retain(|part| match prefixes {
-            [] => !OPTIONAL_PARTS.contains(&part.as_str()),
+            [] => self.part(part).is_some_and(|part| !part.optional),
             _ => prefixes.iter().any(|prefix| part.starts_with(prefix)),
         });
         Ok(parts)
@@ -49,9 +46,7 @@ impl StudentFiles {
         let part_files = parts.last().into_iter().flat_map(files_of_part);
         let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
 
-        let is_prerequisite = |part: &&Part| {
-            !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab)
-        };
+        let is_prerequisite = |part: &&Part| !part.optional || lab_of(&part.lab) == lab_of(lab);
 
         let mut required: Vec<&str> =
             parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
@@ -76,7 +71,7 @@ impl StudentFiles {
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no
     /// other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {
-        files_of_part(self.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
+        self.part(lab)?.project()
     }
 
     /// Returns the packages in `labs/projects` that have parts.
@@ -128,10 +123,6 @@ pub fn split_held(files: &Files) -> (Files, BTreeMap<String, String>) {
         false
     });
     (files, held_files)
-}
-
-fn project_of_file(file: &str) -> Option<&str> {
-    file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
 }
 
 fn files_of_part(part: &Part) -> impl Iterator<Item = &str> + Clone {

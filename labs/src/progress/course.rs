@@ -33,6 +33,8 @@ pub struct PartProgress {
     pub lab: String,
     /// Whether the starter came with this part's solution.
     pub is_provided: bool,
+    /// Whether the course does not include it, and the student has not started it.
+    pub is_extra: bool,
     /// The functions to write, in the recommended order.
     pub functions: Vec<Function>,
     /// Its tests, in the book's order.
@@ -207,11 +209,13 @@ impl Course {
         let scenarios = scenarios(workspace);
         let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
             .unwrap_or_default();
+        let extra_parts = crate::extra_parts::find(root);
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
             let mut progress = PartProgress {
                 lab: part.lab.clone(),
                 is_provided: provided.lines().any(|line| line.trim() == part.lab),
+                is_extra: extra_parts.contains(part),
                 functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
             };
@@ -226,14 +230,21 @@ impl Course {
     /// that, returns the next unfinished part after the last started one, because labs 1 and 2 can
     /// be done in either order, and then any other unfinished part.
     pub fn current(&self) -> Option<&PartProgress> {
+        let parts = self.own_parts();
         let first_unstarted =
-            self.parts.iter().rposition(PartProgress::is_started).map_or(0, |last| last + 1);
-        let is_open = |part: &&PartProgress| part.is_unfinished();
-        let in_progress = self.parts.iter().find(|part| part.is_unfinished() && part.is_started());
+            parts.iter().rposition(|part| part.is_started()).map_or(0, |last| last + 1);
+        let is_open = |part: &&&PartProgress| part.is_unfinished();
+        let in_progress = parts.iter().find(|part| part.is_unfinished() && part.is_started());
         in_progress
-            .or_else(|| self.parts[first_unstarted..].iter().find(is_open))
-            .or_else(|| self.parts.iter().find(is_open))
-            .or_else(|| self.parts.iter().find(|part| !part.is_provided && part.needs_run()))
+            .or_else(|| parts[first_unstarted..].iter().find(is_open))
+            .or_else(|| parts.iter().find(is_open))
+            .or_else(|| parts.iter().find(|part| !part.is_provided && part.needs_run()))
+            .copied()
+    }
+
+    /// Returns all parts except the [extra](PartProgress::is_extra) ones.
+    pub fn own_parts(&self) -> Vec<&PartProgress> {
+        self.parts.iter().filter(|part| !part.is_extra).collect()
     }
 
     /// Returns the parts that the student has started and that have no stub left. In the open

@@ -5,7 +5,7 @@
 //! request, and never grades.
 
 mod course;
-mod stubs;
+pub(crate) mod stubs;
 
 pub use course::{Course, Function, NextTask, Outcome, PartProgress, Test};
 pub use stubs::{Location, is_stub, locate, marked_functions};
@@ -36,7 +36,8 @@ pub fn main(arguments: &ProgressArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     if arguments.run {
-        let started = course.parts.iter().filter(|part| part.is_started() || part.is_stale());
+        let started =
+            course.own_parts().into_iter().filter(|part| part.is_started() || part.is_stale());
         let started: Vec<String> = started.map(|part| part.lab.clone()).collect();
         if !started.is_empty() {
             run::run_quietly(&workspace, &started)?;
@@ -65,15 +66,16 @@ pub fn render(course: &Course) -> String {
 fn table(course: &Course) -> String {
     let mut rows =
         vec![["part", "functions written", "tests passed", "points", ""].map(str::to_owned)];
-    let mut results: Vec<_> = course.parts.iter().map(PartProgress::results).collect();
+    let parts = course.own_parts();
+    let mut results: Vec<_> = parts.iter().map(|part| part.results()).collect();
     for results in results.iter_mut().flatten() {
         course.syllabus.apply(results);
     }
-    let known = course.parts.iter().zip(&results);
+    let known = parts.iter().zip(&results);
     let known = known.filter_map(|(part, results)| Some((&*part.lab, results.as_deref()?)));
     let scored = course.syllabus.score(known);
 
-    for part in &course.parts {
+    for part in &parts {
         let implemented_count = part.functions.len() - part.stubs().count();
         let functions = match part.functions.len() {
             0 => "your design".to_owned(),
@@ -90,14 +92,14 @@ fn table(course: &Course) -> String {
     for message in scored.iter().flat_map(|part| part.explanations(&BTreeSet::new())) {
         note.push_str(&format!("\n{}\n", paragraph(&message, "", "")));
     }
-    if scored.len() == course.parts.len() {
+    if scored.len() == parts.len() {
         let sum = describe_points(scored.iter().map(ScoredPart::points).sum());
         rows.push(["all", "", "", &sum, ""].map(str::to_owned));
     } else {
         note +=
             "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n";
     }
-    if course.parts.iter().any(PartProgress::is_stale) {
+    if parts.iter().any(|part| part.is_stale()) {
         note += "\nThe code has changed since the results that are out of date. To update them, \
                  run\n`cargo labs progress --run`.\n";
     }

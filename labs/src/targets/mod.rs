@@ -85,7 +85,7 @@ impl Workspace {
     /// # Errors
     /// Returns an error if the workspace has no scenarios.
     pub fn build_command(&self) -> Result<Command, CliError> {
-        self.build_command_for_tests(&[])
+        self.build_command_for_packages(&self.packages(&[])?)
     }
 
     /// Whether this name selects scenarios of the production server. Starters do not have them.
@@ -98,7 +98,15 @@ impl Workspace {
         if !tests.is_empty() && tests.iter().all(|test| self.is_store_test(test)) {
             return Ok(self.build_command_for([STORE_PACKAGE]));
         }
-        let packages = self.packages(tests)?;
+        let mut packages = self.packages(tests)?;
+        if tests.is_empty() {
+            let extra_parts = crate::extra_parts::find(&self.root);
+            packages.retain(|name| extra_parts.iter().all(|part| part.project() != Some(name)));
+        }
+        self.build_command_for_packages(&packages)
+    }
+
+    fn build_command_for_packages(&self, packages: &[String]) -> Result<Command, CliError> {
         if packages.is_empty() {
             return Err(CliError::usage(
                 "nothing to run: no package in this workspace has a test target named `labs`",

@@ -8,7 +8,7 @@
 use super::kit_record::{self, KitRecord};
 use crate::files::Files;
 use crate::signatures;
-use crate::student_files::{self, StudentFiles};
+use crate::student_files::{self, StudentFiles, project_of_file};
 use anyhow::{Context, anyhow, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -108,7 +108,11 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         let old_hash = local.record.files.get(path);
         let new_hash = record.files.get(path);
         let is_edited = current.map(|bytes| kit_record::hash(bytes)).as_ref() != old_hash;
-        let decision = if current == incoming {
+        // Without its manifest, the student's files would make the workspace invalid.
+        let is_dropped_lab = project_of_file(path).is_some_and(|name| {
+            local.list.projects().contains(name) && !new.list.projects().contains(name)
+        });
+        let decision = if current == incoming || (is_dropped_lab && incoming.is_none()) {
             Decision::Keep
         } else if requested_files.contains(path.as_str()) {
             plan.adopted_solutions.push(path.clone());

@@ -42,31 +42,41 @@ const SETTINGS: [(&str, &str); 6] = [
     (".github/workflows/labs.yml", include_str!("added/labs.yml")),
 ];
 
-/// Adds these files to a starter that contains `parts`, of which the first `solved` include their
-/// solution.
-pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: Assistants) {
-    let labs: Vec<&str> = parts.iter().map(|part| part.lab.as_str()).collect();
+/// Adds these files to a starter that contains `parts`, and the solutions of those in `solved`.
+pub(crate) fn add(
+    files: &mut Files,
+    parts: &[Part],
+    solved: &[String],
+    has_course: bool,
+    assistants: Assistants,
+) {
     let lists: Vec<String> =
-        parts.iter().enumerate().map(|(index, part)| list_files(part, index < solved)).collect();
+        parts.iter().map(|part| list_files(part, solved.contains(&part.lab))).collect();
     let fill = |text: &str| text.replace("@FILES@", &lists.join("\n"));
     let agents = include_str!("added/AGENTS.md").replace("@ASKED@", assistants.text().trim_end());
     for (path, text) in SETTINGS.into_iter().chain([("AGENTS.md", agents.as_str())]) {
         files.entry(path.to_owned()).or_insert_with(|| fill(text).into_bytes());
     }
-    if solved > 0 {
-        let list = labs[..solved].join("\n") + "\n";
+    if !solved.is_empty() {
+        let list = solved.join("\n") + "\n";
         files.insert(labs::student_files::SOLVED_PARTS_PATH.to_owned(), list.into_bytes());
     }
-    let readme = readme(files, parts, solved);
+
+    // Without a course, a standalone lab is only an offer.
+    let has_sequence = parts.iter().any(|part| !part.standalone);
+    let is_offer = |part: &Part| part.standalone && has_sequence && !has_course;
+    let first_unsolved = parts.iter().find(|part| !solved.contains(&part.lab) && !is_offer(part));
+    let readme = readme(files, first_unsolved, parts.last());
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());
 }
 
 /// Returns the README. The second command in it tests the first unsolved part.
-fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
-    let first_unsolved = parts.get(solved);
-    let lab = first_unsolved.or(parts.last()).map_or("", |part| part.lab.as_str());
+fn readme(files: &Files, first_unsolved: Option<&Part>, last: Option<&Part>) -> String {
+    let part = first_unsolved.or(last);
+    let lab = part.map_or("", |part| part.lab.as_str());
     let mut tests = files.keys().filter(|path| path.ends_with(&format!("/{lab}.rs")));
-    let package = tests.find_map(|path| Some(path.split_once("/tests/labs/")?.0)).unwrap_or("raft");
+    let package = tests.find_map(|path| Some(path.split_once("/tests/labs/")?.0));
+    let package = part.and_then(Part::project).or(package).unwrap_or("raft");
     let (result, next_step) = match first_unsolved {
         Some(_) => (
             "fails as expected: nothing is implemented yet",

@@ -39,7 +39,8 @@ pub struct StarterArguments {
     /// `cargo labs upgrade`.
     #[arg(long, value_name = "PART")]
     pub through: Option<String>,
-    /// Include the solutions to all parts up to this one, such as lab2a.
+    /// Include the solutions to all parts up to this one, such as lab2a. Lab 0 counts separately:
+    /// write lab0b,lab2a for both.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
     /// How much of the Raft core to provide: function stubs, or only the interface [default: as in

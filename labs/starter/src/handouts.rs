@@ -8,7 +8,7 @@ use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
 use labs::files::Files;
 use labs::points::{count_points, format_points};
-use labs::student_files::StudentFiles;
+use labs::student_files::{Part, StudentFiles};
 use labs::syllabus::{self, Syllabus};
 
 const README: &str = "README.md";
@@ -16,15 +16,18 @@ const BOOK_DIR: &str = "labs/book/src/";
 /// The chapter of the final project, and the part that it follows.
 const FINAL_PROJECT: (&str, &str) = ("transactions.md", "lab6a");
 
-/// Adapts the pages. `list` has all parts of the kit.
+/// Adapts the pages. `list` has all parts of the kit, and `withheld` those that the starter lacks.
 pub(crate) fn adapt(
     files: &mut Files,
     list: &StudentFiles,
+    withheld: &[Part],
     course: Option<&Course>,
 ) -> anyhow::Result<()> {
-    let mut omitted: Vec<&str> = list.all().map(|part| part.lab.as_str()).collect();
-    omitted
-        .retain(|name| course.is_some_and(|course| !course.parts.iter().any(|part| part == name)));
+    let is_omitted = |part: &&Part| match course {
+        Some(course) => !course.parts.contains(&part.lab),
+        None => part.standalone && withheld.contains(part),
+    };
+    let omitted: Vec<&str> = list.all().filter(is_omitted).map(|part| part.lab.as_str()).collect();
     for part in &omitted {
         files.remove(&format!("{BOOK_DIR}{part}.md"));
         files.remove(&format!("labs/hints/{part}.toml"));
@@ -39,9 +42,10 @@ pub(crate) fn adapt(
             continue;
         }
         let text = String::from_utf8_lossy(bytes);
-        let mut text = select_passages(&text, course, &omitted).with_context(|| path.clone())?;
+        let text = select_passages(&text, course, &omitted).with_context(|| path.clone())?;
+        let mut text = without_rows_about(&omitted, &text);
         if let Some(course) = course {
-            text = adapt_page(path, &without_rows_about(&omitted, &text), course, &syllabus);
+            text = adapt_page(path, &text, course, &syllabus);
         }
         *bytes = text.into_bytes();
     }

@@ -59,14 +59,14 @@ pub struct Handout<'a> {
     pub course: Option<&'a Course>,
     /// The last part to include; `None` for all parts.
     pub through: Option<&'a str>,
-    /// The last part whose solution is included (along with all earlier solutions); `None` for no
-    /// solutions.
+    /// The last part whose solution is included, along with the earlier ones of its sequence; `None`
+    /// for no solutions. Commas separate the parts of different sequences.
     pub solved: Option<&'a str>,
     /// How much of Raft's core is included.
     pub style: Style,
     /// How much AGENTS.md permits coding assistants to do.
     pub assistants: added::Assistants,
-    /// Whether the solution's fields stay, because the new bodies use them.
+    /// Whether the solution's fields and blocks stay, because the new bodies use them.
     pub keeps_fields: bool,
     /// Returns the new body of a region, given the region and its solution. Bodies include their
     /// braces.
@@ -88,33 +88,51 @@ impl Default for Handout<'_> {
     }
 }
 
+/// The names of a starter's parts, in order.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    /// The parts whose tests it has.
+    pub included: Vec<String>,
+    /// Those of them that come with their solution.
+    pub solved: Vec<String>,
+}
+
 impl Handout<'_> {
-    /// Returns the names of the included parts, and how many of them come with their solution.
+    /// Returns the parts of the starter.
     ///
     /// # Errors
     /// Returns an error if a part does not exist, or cannot be included with its solution.
-    pub fn parts(&self, list: &StudentFiles) -> anyhow::Result<(Vec<String>, usize)> {
+    pub fn parts(&self, list: &StudentFiles) -> anyhow::Result<Contents> {
         let mut list = list.clone();
         if let Some(course) = self.course {
             list.parts.retain(|part| course.parts.contains(&part.lab));
         }
-        let count_up_to =
-            |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
-        let released_count = count_up_to(self.through)?.unwrap_or(list.parts.len());
-        let solved = count_up_to(self.solved)?.unwrap_or(0);
-
-        if solved > released_count
-            && let (Some(last), Some(lab)) = (self.through, self.solved)
-        {
-            bail!(
-                "cannot include the solution to {lab}, because only the parts up to {last} are \
-                 included"
-            );
+        let mut solved = Vec::new();
+        for lab in self.solved.iter().flat_map(|names| names.split(',')) {
+            solved.extend(list.up_to(lab.trim())?);
         }
-        let is_core =
-            |part: &&Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
+
+        let mut included = Vec::from_iter(&list.parts);
+        if let Some(last) = self.through {
+            included.truncate(list.position(last)? + 1);
+            // Only a course can say that a standalone lab comes before the others.
+            let sequence = list.up_to(last)?;
+            included.retain(|part| {
+                self.course.is_some() || sequence.contains(part) || solved.contains(part)
+            });
+            if let Some(part) = solved.iter().rfind(|part| !included.contains(part)) {
+                bail!(
+                    "cannot include the solution to {}, because only the parts up to {last} are \
+                     included",
+                    part.lab
+                );
+            }
+        }
+
+        let has_core =
+            |part: &&&Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
         if self.style == Style::Open
-            && let Some(part) = list.parts[..solved].iter().find(is_core)
+            && let Some(part) = solved.iter().find(has_core)
         {
             bail!(
                 "cannot include a solution to {} in the open style, where students design the Raft \
@@ -122,7 +140,15 @@ impl Handout<'_> {
                 part.lab
             );
         }
-        Ok((list.parts.into_iter().take(released_count).map(|part| part.lab).collect(), solved))
+
+        let mut contents = Contents::default();
+        for part in included {
+            contents.included.push(part.lab.clone());
+            if solved.contains(&part) {
+                contents.solved.push(part.lab.clone());
+            }
+        }
+        Ok(contents)
     }
 }
 
@@ -132,27 +158,36 @@ impl Handout<'_> {
 /// Returns an error if a part does not exist, or if markers or lists are invalid.
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
-    let (released, solved_count) = handout.parts(&list)?;
+    let contents = handout.parts(&list)?;
     let kit = labs::kit_files::read(root)?;
     let has_store = handout.course.is_none_or(|course| course.has_store);
 
     let mut files = selection::select(&kit, has_store);
-    insert_stubs(&mut files, &kit, &list, &released[..solved_count], handout)?;
+    insert_stubs(&mut files, &kit, &list, &contents.solved, handout)?;
     if handout.style == Style::Open {
         list = open::convert(&mut files)?;
     }
 
     let (included, withheld): (Vec<Part>, Vec<Part>) =
-        list.parts.iter().cloned().partition(|part| released.contains(&part.lab));
-    unreleased::withhold_tests(&mut files, &withheld)?;
+        list.parts.iter().cloned().partition(|part| contents.included.contains(&part.lab));
+    unreleased::withhold_tests(&mut files, &withheld, &included)?;
     if !has_store {
         unreleased::withhold_process_tests(&mut files);
     }
     manifests::trim(&mut files, &kit)?;
 
-    added::add(&mut files, &included, solved_count, handout.assistants);
-    handouts::adapt(&mut files, &list, handout.course)?;
+    added::add(
+        &mut files,
+        &included,
+        &contents.solved,
+        handout.course.is_some(),
+        handout.assistants,
+    );
+    handouts::adapt(&mut files, &list, &withheld, handout.course)?;
     selection::remove_dead_links(&mut files, &kit);
+    if let Some(bytes) = files.get_mut(student_files::PATH) {
+        *bytes = student_files::hide_settings(&String::from_utf8_lossy(bytes)).into_bytes();
+    }
     Ok(files)
 }
 
@@ -177,7 +212,7 @@ fn insert_stubs(
             let mut text = regions::replace_bodies(&text, unsolved_regions, handout.new_body);
             for part in &list.parts {
                 if !handout.keeps_fields && !solved.contains(&part.lab) {
-                    text = without_fields(&text, &part.lab);
+                    text = without_solution(&without_fields(&text, &part.lab), &part.lab);
                 }
             }
             files.insert(path.clone(), insert_below_docs(&text, ALLOW_IN_FILE).into_bytes());
@@ -220,7 +255,12 @@ pub fn regions_by_file(
     for (path, bytes) in
         course.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"))
     {
-        match regions::find(&String::from_utf8_lossy(bytes)) {
+        let text = String::from_utf8_lossy(bytes);
+        let result = regions::find(&text);
+        if let Ok(regions) = &result {
+            problems.extend(invalid_blocks(path, &text, regions));
+        }
+        match result {
             Ok(regions) if regions.is_empty() => {}
             Ok(regions) => {
                 let unlisted_regions =
@@ -252,6 +292,28 @@ pub fn regions_by_file(
         }
     }
     if problems.is_empty() { Ok(regions_by_path) } else { Err(problems) }
+}
+
+/// Removes a part's blocks of solution code. [`regions_by_file`] has checked their markers.
+pub(crate) fn without_solution(text: &str, lab: &str) -> String {
+    regions::split_solutions(text, lab).expect("every block has an end").0
+}
+
+/// Returns a message for each block of solution code that a starter would not withhold.
+fn invalid_blocks(path: &str, text: &str, regions: &[Region]) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (line, lab) in regions::solution_markers(text) {
+        if !regions.iter().any(|region| region.lab == lab) {
+            problems.push(format!(
+                "{path}:{line}: this block needs a {lab} region in the same file; check the name \
+                 of the part, or move the block"
+            ));
+        } else if let Err(error) = regions::split_solutions(text, lab) {
+            problems.push(format!("{path}:{}: {}", error.line, error.message));
+            break;
+        }
+    }
+    problems
 }
 
 /// Empties each top-level struct below a marker such as `// fields lab1: what to add`. Its fields

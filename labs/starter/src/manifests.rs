@@ -1,7 +1,7 @@
 //! Adapts manifests and aliases, so that they only refer to what the starter contains.
 
 use labs::files::Files;
-use labs::student_files::{self, StudentFiles};
+use labs::student_files::{self, StudentFiles, project_of_file};
 use mutants::sharing::parse_manifest;
 use std::collections::BTreeSet;
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike};
@@ -50,6 +50,9 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         let removed = parse_manifest(course, &format!("{directory}/{MANIFEST}"))?;
         names.extend(removed["package"]["name"].as_str().map(str::to_owned));
     }
+    let projects = course.keys().filter(|path| !files.contains_key(*path));
+    let projects = projects.filter(|path| path.ends_with(MANIFEST));
+    names.extend(projects.filter_map(|path| project_of_file(path)).map(str::to_owned));
     remove_profiles(&mut manifest, &names);
     remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
     files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
@@ -64,7 +67,7 @@ fn set_default_members(workspace: &mut Item, course: &Files) -> anyhow::Result<(
         return Ok(());
     }
     let list = StudentFiles::parse(&String::from_utf8_lossy(&course[student_files::PATH]))?;
-    let files = list.all().flat_map(|part| &part.files);
+    let files = list.all().filter(|part| part.project().is_none()).flat_map(|part| &part.files);
     let packages: BTreeSet<&str> =
         files.filter_map(|file| Some(file.split_once("/src/")?.0)).collect();
     let projects = format!("{}/*", scenario::PROJECTS_DIR);

@@ -36,8 +36,8 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
         ..Handout::default()
     };
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
-    let (mut solved, solved_count) = handout.parts(&StudentFiles::load(&workspace.root)?)?;
-    solved.truncate(solved_count);
+    let list = StudentFiles::load(&workspace.root)?;
+    let solved = handout.parts(&list)?.solved;
 
     let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
         .map_err(|error| {
@@ -53,13 +53,23 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     for note in notes(&workspace.root, course.as_ref()) {
         println!("note: {note}\n");
     }
+    if let Some(part) = arguments.through.as_ref().and_then(|lab| list.part(lab))
+        && part.standalone
+        && course.is_none()
+    {
+        println!(
+            "note: later starters include {} only if `parts` in {} lists it\n",
+            part.lab,
+            crate::course::PATH
+        );
+    }
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
         "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first \
          steps.",
         out.display()
     );
-    if let Some(part) = &arguments.solved {
+    for part in arguments.solved.iter().flat_map(|names| names.split(',')) {
         println!(
             "It contains solutions. When you publish it, tell the grader: cargo grade release \
              {part}"

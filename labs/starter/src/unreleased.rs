@@ -4,11 +4,13 @@
 //!   part, its files belong to the kit.
 //! - Reason: the kit calls the stubs, and would not compile without them.
 //! - Rejected: Cargo features in the kit.
+//!
+//! Nothing calls the stubs of a standalone part, so its whole package is left out.
 
 use crate::insert_below_docs;
 use anyhow::Context;
 use labs::files::Files;
-use labs::student_files::{self, Part};
+use labs::student_files::{self, Part, project_of_file};
 use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 
 /// Inserted at the root of a test program that lacks some of its scenarios.
@@ -29,10 +31,20 @@ pub(crate) fn play(_: &str) -> anyhow::Result<scenario::Run> {
 
 /// Removes the tests of these parts, and records in the list of students' files that the parts come
 /// later.
-pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Result<()> {
+pub(crate) fn withhold_tests(
+    files: &mut Files,
+    parts: &[Part],
+    included: &[Part],
+) -> anyhow::Result<()> {
     if parts.is_empty() {
         return Ok(());
     }
+    let is_removable = |part: &&Part| {
+        part.standalone && included.iter().all(|other| other.project() != part.project())
+    };
+    let removed: Vec<&Part> = parts.iter().filter(is_removable).collect();
+    files.retain(|path, _| removed.iter().all(|part| part.project() != project_of_file(path)));
+
     for Part { lab, .. } in parts {
         // The parts of lab 6 share a module, whose helpers need the first part.
         let (lab, tools) = if lab == "lab6a" { ("lab6", NO_SCRIPTS) } else { (lab.as_str(), "") };
@@ -56,7 +68,7 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
     let list = files
         .get_mut(student_files::PATH)
         .with_context(|| format!("{} does not exist", student_files::PATH))?;
-    *list = with_later_parts(&String::from_utf8_lossy(list), parts)?.into_bytes();
+    *list = with_later_parts(&String::from_utf8_lossy(list), parts, &removed)?.into_bytes();
     Ok(())
 }
 
@@ -98,17 +110,24 @@ fn remove_unused_scripts(files: &mut Files) {
     });
 }
 
-/// Returns the list of students' files with these parts marked as `later`.
-fn with_later_parts(list: &str, later: &[Part]) -> anyhow::Result<String> {
+/// Returns the list of students' files with these parts marked as `later`, and without the
+/// `removed` ones.
+fn with_later_parts(list: &str, later: &[Part], removed: &[&Part]) -> anyhow::Result<String> {
     let context = || format!("cannot read {}", student_files::PATH);
     let mut list: DocumentMut = list.parse().with_context(context)?;
     let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut);
     let parts = parts.context("it has no parts").with_context(context)?;
+    // The comments at the top of the file belong to its first table.
+    let header = parts.get(0).and_then(|first| first.decor().prefix().cloned());
+    parts.retain(|table| removed.iter().all(|part| table["lab"].as_str() != Some(&part.lab)));
     let is_later =
         |table: &Table| later.iter().any(|part| table["lab"].as_str() == Some(part.lab.as_str()));
     let mut later_parts: ArrayOfTables =
         parts.iter().filter(|table| is_later(table)).cloned().collect();
     parts.retain(|table| !is_later(table));
+    if let (Some(first), Some(header)) = (parts.get_mut(0), header) {
+        first.decor_mut().set_prefix(header);
+    }
 
     // A table is written at its original position, unless it has none.
     for table in later_parts.iter_mut() {

@@ -4,6 +4,7 @@ use crate::kinds::{Definition, Judgement, Kind, Liveness};
 use crate::pattern::Pattern;
 use crate::spelling::{similar, suggest};
 use crate::trace::{Event, RECORDING_NODE, Trace, Violation};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::collections::BTreeSet;
 use std::panic::Location;
 use tracecheck_judge::wording::escape_control;
@@ -20,6 +21,22 @@ pub struct Rule {
     pub info: RuleInfo,
     pub(crate) definition: Definition,
     pub(crate) function: Option<Function>,
+}
+
+/// A rule is serialized as a string of JSON, which every format can hold. A
+/// [function](RuleBuilder::check) is lost.
+impl Serialize for Rule {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let json = serde_json::to_string(&self.definition).map_err(ser::Error::custom)?;
+        serializer.serialize_str(&json)
+    }
+}
+
+impl<'de> Deserialize<'de> for Rule {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Rule, D::Error> {
+        let json = String::deserialize(deserializer)?;
+        serde_json::from_str(&json).map(Rule::new).map_err(de::Error::custom)
+    }
 }
 
 /// A rule that does not say yet what it checks.
@@ -138,6 +155,23 @@ impl Rule {
             (_, None) => Err(Violation::undecided("its function is not available.".to_owned())),
         };
         judgement.map_err(|violation| self.add_related(trace, violation))
+    }
+
+    /// Applies the rule to a trace, for a test of the rule itself. Returns the number of cases that
+    /// it checked, which is at least 1.
+    ///
+    /// # Errors
+    /// Returns the first violation. It is [undecided](Violation::is_undecided) if the rule cannot
+    /// be checked, or checks nothing.
+    pub fn apply(&self, trace: &Trace<'_>) -> Result<usize, Violation> {
+        let (judgement, missing) = trace.find_missing_event(|| self.judge(trace));
+        match (judgement, missing) {
+            (_, Some(missing)) if missing.has_similar => Err(Violation::undecided(missing.hint)),
+            (Ok(0), _) => {
+                Err(Violation::undecided(format!("it checks nothing. {}", self.info.explanation)))
+            }
+            (judgement, _) => judgement,
+        }
     }
 
     /// Like [`judge`](Self::judge), but also looks for misspelled events. If the rule checked

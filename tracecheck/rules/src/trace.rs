@@ -35,6 +35,11 @@ pub struct Event {
 }
 
 impl Event {
+    /// Returns the stamp of its record.
+    pub fn stamp(&self) -> Stamp {
+        self.at
+    }
+
     /// Returns a field, converted if another type prints alike: `"7"` can be read as a number.
     ///
     /// # Errors
@@ -157,6 +162,14 @@ impl<'a> Trace<'a> {
         }
     }
 
+    /// Returns the same run with only some of its events.
+    #[must_use]
+    pub fn filtered(&self, keep: impl FnMut(&Event) -> bool) -> Trace<'a> {
+        let mut trace = Trace::new(self.records, self.servers);
+        trace.events.retain(keep);
+        trace
+    }
+
     /// Returns the events with this name.
     pub fn named(&self, name: &str) -> impl Iterator<Item = &Event> + Clone {
         self.note_lookup(name);
@@ -250,11 +263,11 @@ impl<'a> Trace<'a> {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Violation {
-    #[doc(hidden)]
+    /// What happened.
     pub message: String,
-    #[doc(hidden)]
+    /// The records that prove it.
     pub witnesses: Vec<Witness>,
-    #[doc(hidden)]
+    /// Whether the rule could not be judged.
     pub is_undecided: bool,
     /// What may be wrong with the rule itself.
     pub(crate) hint: Option<String>,

@@ -96,8 +96,10 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
     let (roster, matches) =
         match_submissions(&mut contents, &files, &planned_rubric, &kit, &parts)?;
     // A real run compares every version with the solutions once it is graded.
-    let solved = state.solved.as_deref().filter(|_| arguments.dry_run);
-    let hashes = inspect(&mut contents, &kit, &parts, solved);
+    let mut released = Releases::load(&store)?;
+    released.add(&kit, state.solved.as_deref());
+    let released = released.parts().filter(|part| arguments.dry_run && parts.contains(part));
+    let hashes = inspect(&mut contents, &kit, &Vec::from_iter(released.cloned()));
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
         dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
@@ -164,8 +166,7 @@ pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliE
 fn inspect(
     contents: &mut ClassContents,
     kit: &Kit,
-    parts: &[String],
-    solved: Option<&str>,
+    released: &[String],
 ) -> BTreeMap<String, String> {
     let mut hashes = BTreeMap::new();
     for submission in &mut contents.submissions {
@@ -173,10 +174,7 @@ fn inspect(
         if let Some(note) = &extracted.attempt_note {
             note!("{}: {note}", submission.id);
         }
-        for part in parts
-            .iter()
-            .filter(|part| kit.is_released(part, solved) && kit.is_solution(part, &extracted.files))
-        {
+        for part in released.iter().filter(|part| kit.is_solution(part, &extracted.files)) {
             let message = "The newest code is the released solution.".to_owned();
             submission.flags.push(Flag { message, concern: Concern::Solution(part.clone()) });
         }

@@ -69,7 +69,8 @@ fn commit_parts(kit: &Kit, files: &Files, folder: &Path) -> anyhow::Result<()> {
     // Git before 2.28 has no option for the name of the first branch.
     Git::at(folder).run(&["symbolic-ref", "HEAD", "refs/heads/main"])?;
     commit(0, "Add the starter")?;
-    for (week, part) in (1..).zip(&kit.student_files.parts) {
+    let parts = kit.student_files.parts.iter().filter(|part| !part.standalone);
+    for (week, part) in (1..).zip(parts) {
         files::write(
             &files.clone().into_iter().filter(|(path, _)| part.files.contains(path)).collect(),
             folder,
@@ -85,9 +86,8 @@ fn commit_parts(kit: &Kit, files: &Files, folder: &Path) -> anyhow::Result<()> {
 /// Returns an error if a planted bug no longer applies to the solution.
 pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     let stubs = kit.stubs();
-    let half_solved_index = kit.student_files.position(HALF_SOLVED_PART)?;
     let mut half_solved_files = stubs.clone();
-    for path in kit.student_files.parts[..=half_solved_index].iter().flat_map(|part| &part.files) {
+    for path in kit.student_files.up_to(HALF_SOLVED_PART)?.iter().flat_map(|part| &part.files) {
         half_solved_files
             .extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }

@@ -3,7 +3,8 @@
 //! never run a student's code with the instructor's privileges.
 
 use crate::runner::cargo_config::CargoConfig;
-use crate::runner::prepared::SERVICE_JUDGE_FILE;
+use crate::runner::prepared::program_path;
+use crate::runner::workshop::{Product, SERVICE};
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
 use labs::error::CliError;
@@ -76,8 +77,12 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         // As in a graded run, the judge contains no student code and needs no sandbox.
         let mut judge = PathBuf::from(judge);
         // A test program runs in the folder of its package.
-        if current_dir.ends_with("kvserver") {
-            judge.set_file_name(SERVICE_JUDGE_FILE);
+        let folder = judge.parent().unwrap_or(&judge).to_owned();
+        let package = current_dir.file_name().unwrap_or_default().to_string_lossy();
+        if current_dir.parent().is_some_and(|parent| parent.ends_with(scenario::PROJECTS_DIR)) {
+            judge = program_path(&folder, Product::Project(&package));
+        } else if package == "kvserver" {
+            judge = program_path(&folder, SERVICE);
         }
         return run_directly(&judge, arguments);
     }

@@ -23,7 +23,7 @@ use std::process::ExitCode;
 /// Returns an error if the part is unknown, or the grades folder cannot be read or written.
 pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
-    let part = arguments.part.to_lowercase();
+    let mut part = arguments.part.to_lowercase();
     kit.student_files.position(&part).map_err(CliError::usage)?;
     let store = Store::create(&arguments.grades.grades)?;
 
@@ -31,10 +31,16 @@ pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
     let gradebook = Gradebook::load(&store)?;
     Ledger::record(&store, &gradebook.rows)?;
 
-    let part = store.released()?.unwrap_or_default().max(part);
     let mut state = RunState::load(&store)?;
-    state.solved = Some(part.clone());
-    state.save(&store)?;
+    if kit.student_files.part(&part).is_some_and(|part| part.standalone) {
+        let mut releases = Releases::load(&store)?;
+        releases.add(&kit, Some(&part));
+        releases.save(&store)?;
+    } else {
+        part = store.released()?.unwrap_or_default().max(part);
+        state.solved = Some(part.clone());
+        state.save(&store)?;
+    }
     Releases::compare(&store, &kit)?;
     say!(
         "Recorded in {} that the solutions up to {part} are released. Later commands use this.",

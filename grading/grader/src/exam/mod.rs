@@ -67,7 +67,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         .get(CONFIG_FILE)
         .map(|text| String::from_utf8_lossy(text).into_owned());
     let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
-    let is_released = generator.kit.is_released(&part, store.released()?.as_deref());
+    let is_released = store.released_parts(&generator.kit)?.contains(&part);
     let mut needs_crates = arguments.vendor;
     let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {

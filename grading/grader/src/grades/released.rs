@@ -54,16 +54,27 @@ impl Releases {
         store.write_json(&store.path.join(FILE), self)
     }
 
+    /// Records that the solutions up to this part are released, unless that is known.
+    pub(crate) fn add(&mut self, kit: &Kit, last: Option<&str>) {
+        for part in kit.part_names().into_iter().filter(|part| kit.is_released(part, last)) {
+            self.0.entry(part).or_insert_with(|| Release::new(Timestamp::now()));
+        }
+    }
+
+    /// Returns the released parts. Only this list has the standalone ones.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &String> {
+        self.0.keys()
+    }
+
     /// Compares every graded version of each released part with the solution.
     ///
     /// # Errors
     /// Returns an error if the grades folder cannot be read or written.
     pub fn compare(store: &Store, kit: &Kit) -> Result<(), CliError> {
-        let Some(solved) = store.released()? else { return Ok(()) };
         let mut releases = Releases::load(store)?;
-        for part in kit.part_names().into_iter().filter(|part| kit.is_released(part, Some(&solved)))
-        {
-            releases.0.entry(part).or_insert_with(|| Release::new(Timestamp::now()));
+        releases.add(kit, store.released()?.as_deref());
+        if releases.0.is_empty() {
+            return Ok(());
         }
 
         for student in store.students()? {
@@ -163,6 +174,15 @@ impl Releases {
             }
         }
         parts
+    }
+}
+
+impl Store {
+    /// Returns the parts whose solution the course has released.
+    pub(crate) fn released_parts(&self, kit: &Kit) -> Result<Vec<String>, CliError> {
+        let mut releases = Releases::load(self)?;
+        releases.add(kit, self.released()?.as_deref());
+        Ok(releases.parts().cloned().collect())
     }
 }
 

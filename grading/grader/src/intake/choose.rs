@@ -9,7 +9,7 @@ use super::collect::{Anomaly, Candidate, Collector};
 use super::{ExtractedFiles, Flag, lfs, names};
 use labs::files::Files;
 use labs::graded::source_text;
-use labs::student_files::StudentFiles;
+use labs::student_files::{StudentFiles, project_of_file};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,7 +88,10 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
                 add_text(best, &mut extracted);
                 chosen.push(best);
             }
-            None => extracted.missing.push(file.to_owned()),
+            None if is_expected(file, &matches, student_files) => {
+                extracted.missing.push(file.to_owned());
+            }
+            None => {}
         }
     }
     let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
@@ -119,6 +122,14 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
     }
     extracted.notes.extend(read_errors);
     extracted
+}
+
+/// Returns whether a submission should have this file. Most starters lack the standalone labs, so
+/// only another file of the same lab shows that this one had it.
+fn is_expected(file: &str, matches: &[Match<'_>], student_files: &StudentFiles) -> bool {
+    let owner = |file: &str| student_files.all().find(|part| student_files.owns(&part.lab, file));
+    let Some(part) = owner(file).filter(|part| part.standalone) else { return true };
+    matches.iter().filter_map(|found| owner(found.file)).any(|other| other.shares_lab(part))
 }
 
 /// Returns all sources in the tree that is graded, by workspace path.
@@ -187,6 +198,12 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
         }
     };
     let mut matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
+    // Students' own projects may have files of the same name as a lab's.
+    if let Some([.., folder]) =
+        components.windows(3).rfind(|names| names[..2] == ["labs", "projects"])
+    {
+        matches.retain(|found| project_of_file(found.file).is_none_or(|name| name == folder));
+    }
     let best = matches.iter().map(|candidate| candidate.matched_components).fold(1, usize::max);
     matches.retain(|candidate| candidate.matched_components == best);
     if matches.len() < 2 {

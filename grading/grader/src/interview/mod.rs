@@ -19,8 +19,7 @@ use crate::{commands::checkout, commands::locked, commands::show};
 use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files::{self, Files};
-use labs::student_files::{CORE_DIR, OWN_CORE};
-use mutants::sources::RAFT_PARTS;
+use labs::student_files::{CORE_DIR, OWN_CORE, Part};
 use raftlab_cargo::Failure;
 use serde::{Deserialize, Serialize};
 use sheet::Sheet;
@@ -107,7 +106,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         CliError::usage(format!("cannot create {}: {error}", arguments.out.display()))
     })?;
     let kit = Kit::discover()?;
-    let is_released = kit.is_released(&part, store.released()?.as_deref());
+    let is_released = store.released_parts(&kit)?.contains(&part);
     // Questions also depend on the quiz itself, and on the reference solution that they compare the
     // code with.
     let quiz = labs::fingerprint::hash_files(&kit.starter, |path| {
@@ -135,8 +134,9 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
                 empty_slot => empty_slot.insert(QuizGenerator::new()?),
             };
             let folder = generator.checkout(&store, row)?;
-            // The scripts of lab 4B attack the code of lab 4A.
-            let topic = if part == "lab4b" { "lab4a" } else { &part };
+            let list = &generator.kit.student_files;
+            let topic =
+                list.part(&part).and_then(|part| part.scripts_for.as_ref()).unwrap_or(&part);
             let questions = generator.questions(&folder, &[topic], count, seed, used_keys)?;
             let is_correct = row.student.parts[&part]
                 .results
@@ -144,7 +144,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
                 .all(|result| result.status == Status::Passed);
             if questions.as_ref().is_ok_and(|questions| questions.len() == count)
                 || !is_correct
-                || !RAFT_PARTS.contains(&topic)
+                || !list.part(topic).is_some_and(Part::is_core)
             {
                 return Ok(questions);
             }
@@ -210,10 +210,9 @@ pub(crate) fn submitted_rows(
 /// part, and the kit's file that calls the functions of a Raft core.
 fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
     let mut code = store.load_graded_files(&row.student)?;
-    let parts =
-        &kit.student_files.parts[..=kit.student_files.position(part).map_err(CliError::usage)?];
+    let parts = kit.student_files.up_to(part).map_err(CliError::usage)?;
     code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
-    if RAFT_PARTS.contains(&part) {
+    if kit.student_files.part(part).is_some_and(Part::is_core) {
         code.retain(|path, _| path.starts_with(CORE_DIR));
         let path = format!("{CORE_DIR}guided.rs");
         let dispatcher = kit.starter.get(&path).filter(|_| !code.contains_key(OWN_CORE)).cloned();
@@ -366,8 +365,13 @@ mod tests {
     #[test]
     fn every_part_has_a_task() {
         let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks can be parsed");
-        let required = ["lab1", "lab2a", "lab2b", "lab2c", "lab2d", "lab3a", "lab3b"];
-        for part in required.into_iter().chain(labs::graded::OPTIONAL_PARTS) {
+        let list = include_str!("../../../../labs/student-files.toml");
+        for part in labs::student_files::StudentFiles::parse(list).expect("it is valid").parts {
+            let part = part.lab;
+            // An instructor's own labs need none.
+            if !part.starts_with("lab") || part == "lab0" {
+                continue;
+            }
             assert!(tasks.task.iter().any(|task| task.part == part), "{part}");
         }
     }

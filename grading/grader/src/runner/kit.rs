@@ -234,8 +234,8 @@ impl Kit {
 
     /// Returns whether a part's solution is released, if `solved` is the last one that is.
     pub fn is_released(&self, lab: &str, solved: Option<&str>) -> bool {
-        let position = |lab| self.student_files.position(lab).ok();
-        position(lab).is_some() && position(lab) <= solved.and_then(position)
+        let released = solved.and_then(|last| self.student_files.up_to(last).ok());
+        released.is_some_and(|parts| parts.iter().any(|part| part.lab == lab))
     }
 
     /// Returns whether a part's files have all functions of the reference solution, ignoring
@@ -267,14 +267,18 @@ impl Kit {
     /// Returns the solution's version of the Raft files of all parts up to `solved`.
     ///
     /// # Errors
-    /// Returns an error if the part is unknown.
+    /// Returns an error if the part is unknown or standalone.
     pub fn released_raft(&self, solved: Option<&str>) -> Result<Files, CliError> {
         let Some(last_part) = solved else { return Ok(Files::new()) };
-        let last_part = self.student_files.position(last_part).map_err(CliError::usage)?;
-        let files = self.student_files.parts[..=last_part]
-            .iter()
-            .flat_map(|part| &part.files)
-            .filter(|file| file.starts_with(RAFT_DIR));
+        let parts = self.student_files.up_to(last_part).map_err(CliError::usage)?;
+        if parts.iter().any(|part| part.standalone) {
+            return Err(CliError::usage(format!(
+                "--solved does not apply to {last_part}, on which no other lab builds. To record \
+                 that students have its solution, run `cargo grade release {last_part}`"
+            )));
+        }
+        let files =
+            parts.iter().flat_map(|part| &part.files).filter(|file| file.starts_with(RAFT_DIR));
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }

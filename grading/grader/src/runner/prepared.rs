@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
 /// The file name of the service's judge, which is in the same folder as lab 2's.
-pub(crate) const SERVICE_JUDGE_FILE: &str = "service-judge";
+const SERVICE_JUDGE_FILE: &str = "service-judge";
 
 /// The conditions under which a part was graded: its name, its grading conditions, and the resource
 /// limits.
@@ -113,6 +113,18 @@ impl KitArtifacts {
         tests
     }
 
+    /// Returns the program that judges a student's program from outside.
+    pub fn judge_for(&self, product: Product<'_>) -> Binary {
+        match product {
+            Product::Cores => self.judge.clone(),
+            Product::Tests(_) => self.service_judge.clone(),
+            Product::Project(_) => {
+                let folder = self.judge.directory();
+                Binary::at(program_path(folder, product), folder.to_owned())
+            }
+        }
+    }
+
     /// Returns the tests with the course's default points.
     pub fn tests(&self) -> Vec<Test> {
         self.listed_tests.iter().map(Test::from).collect()
@@ -167,7 +179,7 @@ pub fn test_programs<'a>(kit: &'a Kit, parts: &[String]) -> Vec<Product<'a>> {
 }
 
 /// Returns where a program is kept. Its list of tests is next to it, and is written last.
-fn program_path(folder: &Path, program: Product<'_>) -> PathBuf {
+pub(crate) fn program_path(folder: &Path, program: Product<'_>) -> PathBuf {
     match program {
         Product::Project(package) => folder.join(format!("project-{package}")),
         _ if program == JUDGE => folder.join(JUDGE_FILE),

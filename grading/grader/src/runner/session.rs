@@ -8,6 +8,7 @@ use crate::grades::ledger::Ledger;
 use crate::grades::record::{
     GradingConditions, PartResult, Scoring, Status, Student, Test, TestResult,
 };
+use crate::grades::released::Releases;
 use crate::grades::store::{Store, hash};
 use crate::intake::{Flag, History, Submission, SubmissionTime};
 use crate::people::Rubric;
@@ -470,7 +471,9 @@ impl Session<'_> {
         history: Option<&History>,
     ) -> bool {
         let kit = &self.grader.kit;
-        if !kit.is_released(part, self.grader.solved.as_deref()) {
+        let is_recorded = Releases::load(self.store)
+            .is_ok_and(|releases| releases.parts().any(|lab| lab == part));
+        if !is_recorded && !kit.is_released(part, self.grader.solved.as_deref()) {
             return false;
         }
 

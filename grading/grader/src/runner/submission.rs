@@ -1,6 +1,6 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Labs 2 and 4, and in a final run all labs, are judged by a program that contains no student
+//! Labs 0, 2 and 4, and in a final run all labs, are judged by a program that contains no student
 //! code. It communicates with the student's servers and clients, each of which runs in its own
 //! process. Otherwise the judge shares a process with them, and only the check of the source code
 //! before the build protects it.
@@ -289,8 +289,7 @@ impl Grader {
 
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
-        let KitArtifacts { judge, service_judge, .. } = &self.artifacts;
-        let judge = if product == Product::Cores { judge } else { service_judge };
+        let judge = self.artifacts.judge_for(product);
 
         for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);

@@ -92,11 +92,13 @@ pub struct CourseLimits {
 
 impl CourseLimits {
     /// Returns whether a part is judged by a program without student code. For the service's labs,
-    /// that takes several times as long. A project's tests cannot be judged that way.
+    /// that takes several times as long. A project's tests must be written for it.
     pub fn is_apart(&self, kit: &Kit, part: &str, seeds: Seeds) -> bool {
         let files = &kit.student_files;
-        files.project_of(part).is_none()
-            && (files.needs_only_raft(part) || seeds.secret || self.apart)
+        match files.part(part) {
+            Some(part) if part.project().is_some() => part.apart,
+            _ => files.needs_only_raft(part) || seeds.secret || self.apart,
+        }
     }
 
     /// Returns the limits set in the rubric, with defaults for the rest.

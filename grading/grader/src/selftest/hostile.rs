@@ -143,9 +143,7 @@ impl HostileSubmission {
             let mut text = String::from_utf8_lossy(bytes).into_owned();
             let position = match function {
                 "" => Some(text.len()),
-                _ => text
-                    .find(&format!("fn {function}("))
-                    .and_then(|start| Some(start + text[start..].find("{\n")? + 1)),
+                _ => body_start(&text, function),
             };
             let position = position
                 .with_context(|| format!("{}: {path} has no function {function}", self.name))?;
@@ -164,4 +162,12 @@ impl HostileSubmission {
         );
         Ok(files)
     }
+}
+
+/// Returns the position after the opening brace of the first function of this name that has a body.
+fn body_start(text: &str, function: &str) -> Option<usize> {
+    text.match_indices(&format!("fn {function}(")).find_map(|(start, _)| {
+        let (signature, _) = text[start..].split_once("{\n")?;
+        (!signature.contains(";\n")).then_some(start + signature.len() + 1)
+    })
 }

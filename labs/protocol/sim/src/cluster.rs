@@ -1,15 +1,22 @@
 //! The simulated cluster of one run, as its test controls it.
 
+use crate::apart::{self, Procedure};
+use crate::network::{Device, SimNetwork};
 use adversary::{Adversary, FaultModel, Target};
 use labrpc::schema::{self, Event, KitEvent, Server};
-use labrpc::{Handler, Wire};
-use labrpc_sim::{Describe, Sim};
-use protocol::{History, Model, Network, Node, Violation};
+use labrpc::{Handler, LocalBoxFuture, Packet, decode, encode};
+use labrpc_sim::Sim;
+use protocol::{History, Model, Node, Violation};
 use scenario::{ScenarioResult, unmet};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
+use tarpc::ServerError;
+use tracecheck::RuleInfo;
 
 /// The virtual time that clients get to return once the faults have ended.
 const CLIENT_TIMEOUT_MS: u64 = 60_000;
@@ -18,19 +25,29 @@ const SETTLE_MS: u64 = 10_000;
 /// The adversary aims at the events that it has seen, so it watches for a while before each attack.
 const WARM_UP_MS: u64 = 500;
 
-/// The checks of all histories in a run.
-pub(crate) type Histories = Rc<RefCell<Vec<Box<dyn Fn() -> Result<usize, Violation>>>>>;
+type HistoryCheck = Box<dyn Fn() -> Result<usize, Violation>>;
+
+/// What a test adds to its run.
+#[derive(Default)]
+pub(crate) struct Additions {
+    pub(crate) histories: RefCell<Vec<HistoryCheck>>,
+    /// The first requirement that the test has found violated.
+    pub(crate) failure: RefCell<Option<(&'static RuleInfo, Violation)>>,
+    pub(crate) device: Device,
+}
 
 /// The servers and links that a test asks for, and how they can fail.
 pub(crate) struct Layout {
     pub(crate) servers: u8,
     pub(crate) model: FaultModel,
     pub(crate) is_fifo: bool,
+    /// The test's own code for the servers, in place of the suite's.
+    pub(crate) own_start: Option<fn(Node)>,
 }
 
 impl Default for Layout {
     fn default() -> Layout {
-        Layout { servers: 3, model: FaultModel::default(), is_fifo: false }
+        Layout { servers: 3, model: FaultModel::default(), is_fifo: false, own_start: None }
     }
 }
 
@@ -42,29 +59,38 @@ pub struct Cluster {
     pub(crate) adversary: Adversary,
     launcher: Launcher,
     clients: Rc<Cell<u32>>,
-    histories: Histories,
+    additions: Rc<Additions>,
 }
 
 #[derive(Clone)]
 struct Launcher {
     sim: Sim,
     servers: u8,
-    start: fn(Node),
+    own_start: Option<fn(Node)>,
+    device: Device,
     is_crash_stop: bool,
     /// The servers that never return.
     gone: Rc<RefCell<BTreeSet<Server>>>,
 }
 
 impl Launcher {
+    fn network(&self, id: schema::Node) -> SimNetwork {
+        SimNetwork { sim: self.sim.clone(), id, device: self.device.clone() }
+    }
+
     fn node(&self, id: schema::Node) -> Node {
         let host = self.sim.start(id);
-        let network = Rc::new(SimNetwork { sim: self.sim.clone(), id });
-        Node::start(host.clone(), host.disk(), network, self.servers)
+        Node::start(host.clone(), host.disk(), Rc::new(self.network(id)), self.servers)
     }
 
     fn start(&self, server: Server) {
+        if self.own_start.is_none() && scenario::program::is_apart() {
+            apart::start(self.network(server.into()), self.servers);
+            return;
+        }
         let node = self.node(server.into());
-        self.sim.on_sync(server.into(), || (self.start)(node));
+        let start = self.own_start.unwrap_or(crate::test::start_server);
+        self.sim.on_sync(server.into(), || start(node));
     }
 
     fn restart(&self, server: Server) {
@@ -83,40 +109,38 @@ impl Launcher {
     }
 }
 
-struct SimNetwork {
-    sim: Sim,
-    id: schema::Node,
-}
+/// Decodes the calls of a device, and encodes its responses.
+struct DeviceHandler<Request, Response>(
+    Box<dyn Fn(schema::Node, Request) -> LocalBoxFuture<'static, Response>>,
+);
 
-impl Network for SimNetwork {
-    fn wire(&self, to: Server, service: &'static str, method: &str) -> Rc<dyn Wire> {
-        self.wire_to(to.into(), service, method)
-    }
-
-    fn wire_to(&self, to: schema::Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
-        self.sim.wire_for_method(self.id, to, service, method)
-    }
-
-    fn raw_wire(&self, to: Server, service: &'static str, describe: Describe) -> Rc<dyn Wire> {
-        self.sim.wire(self.id, to.into(), service, describe)
-    }
-
-    fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
-        self.sim.serve(self.id, service, handler);
+impl<Request: DeserializeOwned, Response: Serialize + 'static> Handler
+    for DeviceHandler<Request, Response>
+{
+    fn handle(
+        &self,
+        packet: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
+        let response = decode(&packet.body).map(|request| (self.0)(packet.from, request));
+        Box::pin(async move {
+            let response =
+                response.map_err(|error| ServerError::new(ErrorKind::InvalidData, error));
+            Ok(Packet { body: encode(&response?.await), ..packet })
+        })
     }
 }
 
 impl Cluster {
-    pub(crate) fn start(
-        sim: Sim,
-        layout: &Layout,
-        start: fn(Node),
-        histories: Histories,
-    ) -> Cluster {
+    pub(crate) fn start(sim: Sim, layout: &Layout, additions: Rc<Additions>) -> Cluster {
         let servers = layout.servers;
-        let is_crash_stop = layout.model.max_crashed.is_some();
-        let launcher =
-            Launcher { sim: sim.clone(), servers, start, is_crash_stop, gone: Rc::default() };
+        let launcher = Launcher {
+            sim: sim.clone(),
+            servers,
+            own_start: layout.own_start,
+            device: additions.device.clone(),
+            is_crash_stop: layout.model.max_crashed.is_some(),
+            gone: Rc::default(),
+        };
         let restarter = launcher.clone();
         let target = Target {
             groups: vec![(1..=servers).map(Server).collect()],
@@ -131,7 +155,7 @@ impl Cluster {
         if layout.is_fifo {
             sim.keep_order();
         }
-        let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), histories };
+        let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), additions };
         for server in cluster.servers() {
             cluster.launcher.start(server);
         }
@@ -157,8 +181,7 @@ impl Cluster {
     /// Starts a new client. It must return within a minute of virtual time after the faults have
     /// ended.
     pub fn client(&self, client: impl AsyncFnOnce(Node) + 'static) {
-        self.clients.set(self.clients.get() + 1);
-        let node = self.launcher.node(schema::Node::Client(self.clients.get()));
+        let node = self.launcher.node(self.new_client());
         let id = node.id();
         let task = async move {
             client(node).await;
@@ -167,13 +190,56 @@ impl Cluster {
         self.adversary.spawn(id, "to run its operations", Box::pin(task));
     }
 
+    fn new_client(&self) -> schema::Node {
+        self.clients.set(self.clients.get() + 1);
+        schema::Node::Client(self.clients.get())
+    }
+
+    /// Runs students' code on a new client, and returns its result. Unlike the code of a
+    /// [`client`](Self::client), it runs in a process of its own when a grade depends on it.
+    pub async fn call<Argument: Serialize, Output: DeserializeOwned + 'static>(
+        &self,
+        procedure: &Procedure<Argument, Output>,
+        argument: Argument,
+    ) -> Output {
+        let client = apart::start(self.launcher.network(self.new_client()), self.launcher.servers);
+        client.call_async(procedure, argument).await
+    }
+
+    /// Answers the nodes' calls of [`Node::call_device`]. The handler runs on the calling node, so
+    /// its `tracing` events are that node's, and it pauses and crashes with the node. Students'
+    /// code cannot reach its state.
+    pub fn provide_device<Request, Response, F>(
+        &self,
+        handler: impl Fn(schema::Node, Request) -> F + 'static,
+    ) where
+        Request: DeserializeOwned + 'static,
+        Response: Serialize + 'static,
+        F: Future<Output = Response> + 'static,
+    {
+        let handler =
+            DeviceHandler(Box::new(move |node, request| Box::pin(handler(node, request))));
+        self.additions.device.replace(Some(Rc::new(handler)));
+    }
+
+    /// Ends the run as a failure. This is for requirements that the trace alone cannot decide. They
+    /// have a name and a sentence, like rules.
+    pub fn fail(&self, name: &'static str, description: &'static str, violation: Violation) {
+        let mut failure = self.additions.failure.borrow_mut();
+        if failure.is_none() {
+            self.adversary.report(Err(unmet(name, &violation.message, description, Vec::new())));
+            let info = Box::leak(Box::new(RuleInfo::custom(name, description, "")));
+            *failure = Some((info, violation));
+        }
+    }
+
     /// Returns a history for the clients' operations. The run fails unless it is linearizable with
     /// respect to `model`. Prefer [`Node::record`], which also works over TCP.
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
         let history = History::new(model, Rc::new(move || sim.current_recorder()));
         let judged_history = history.clone();
-        self.histories.borrow_mut().push(Box::new(move || judged_history.judge()));
+        self.additions.histories.borrow_mut().push(Box::new(move || judged_history.judge()));
         history
     }
 

@@ -4,10 +4,13 @@
 //! The test program is the same as for the labs, so seeds, `cargo labs` and the grader work
 //! unchanged.
 
+mod apart;
 mod cluster;
+mod network;
 mod test;
 mod verdicts;
 
+pub use apart::{Procedure, offer};
 pub use cluster::Cluster;
 pub use labrpc_sim::{Link, Sim};
 pub use protocol::{Event, Pattern, Rule, RuleBuilder, Trace, Violation, event};

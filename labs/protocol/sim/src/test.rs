@@ -1,6 +1,6 @@
 //! Runs tests in the labs' harness.
 
-use crate::cluster::{Cluster, Histories, Layout};
+use crate::cluster::{Additions, Cluster, Layout};
 use crate::verdicts::{self, LINEARIZABILITY};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
@@ -20,6 +20,7 @@ pub struct Test {
     layout: Layout,
     points: u32,
     optional: &'static [&'static str],
+    own_rules: Option<Vec<Rule>>,
     story: Box<dyn Fn(Cluster) -> LocalBoxFuture<'static, ()> + Send + Sync>,
 }
 
@@ -30,8 +31,9 @@ impl Test {
     where
         F: Future<Output = ()> + 'static,
     {
-        let body = Box::new(move |cluster| Box::pin(body(cluster)) as _);
-        Test { name, description, layout: Layout::default(), points: 0, optional: &[], story: body }
+        let story = Box::new(move |cluster| Box::pin(body(cluster)) as _);
+        let layout = Layout::default();
+        Test { name, description, layout, points: 0, optional: &[], own_rules: None, story }
     }
 
     /// Returns its name.
@@ -89,7 +91,25 @@ impl Test {
         Test { optional, ..self }
     }
 
-    fn scenario(&self, rules: &[Rule]) -> Scenario {
+    /// Judges this test by these rules, in place of the suite's.
+    #[must_use]
+    pub fn rules(self, rules: Vec<Rule>) -> Test {
+        Test { own_rules: Some(rules), ..self }
+    }
+
+    /// Runs the test's own code on the servers, in place of the suite's.
+    #[must_use]
+    pub fn starting(mut self, start: fn(Node)) -> Test {
+        self.layout.own_start = Some(start);
+        self
+    }
+
+    fn rules_in<'a>(&'a self, suite: &'a Suite) -> &'a [Rule] {
+        self.own_rules.as_ref().unwrap_or(&suite.rules)
+    }
+
+    fn scenario(&self, suite: &Suite) -> Scenario {
+        let rules = self.rules_in(suite);
         let is_number = |index: &usize| {
             self.name[index + 1..].starts_with(|character: char| character.is_ascii_digit())
         };
@@ -133,9 +153,15 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
         names.push(name);
     }
     protocol::install_subscriber();
+    crate::offer(&[]);
     let suite = SUITE.get_or_init(|| Suite { start, rules, tests });
-    let scenarios: Vec<_> = suite.tests.iter().map(|test| test.scenario(&suite.rules)).collect();
+    let scenarios: Vec<_> = suite.tests.iter().map(|test| test.scenario(suite)).collect();
     scenario::main(&scenarios, Vec::new())
+}
+
+/// Runs the suite's code for a server.
+pub(crate) fn start_server(node: Node) {
+    (SUITE.get().expect("`main` has set the suite").start)(node);
 }
 
 fn run(seed: u64) -> Run {
@@ -143,14 +169,15 @@ fn run(seed: u64) -> Run {
     let test = suite.tests.iter().find(|test| Some(test.name) == scenario::running());
     let test = test.expect("the harness runs one of the suite's tests");
     let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.layout.servers);
-    let histories = Histories::default();
+    let rules = test.rules_in(suite);
+    let additions = Rc::new(Additions::default());
     let world = Rc::new(RefCell::new(None::<Sim>));
-    let shared_histories = histories.clone();
+    let shared_additions = additions.clone();
     let shared_world = world.clone();
     let body = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
-        sim.controller().record(rules_event(&suite.rules), None, None);
-        let cluster = Cluster::start(sim, &test.layout, suite.start, shared_histories);
+        sim.controller().record(rules_event(rules), None, None);
+        let cluster = Cluster::start(sim, &test.layout, shared_additions);
         let adversary = cluster.adversary.clone();
         let story = async move {
             (test.story)(cluster.clone()).await;
@@ -164,6 +191,8 @@ fn run(seed: u64) -> Run {
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
     let recorder = move || world.borrow().as_ref().map(Sim::current_recorder);
     let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
-    verdicts::add(&mut run, &suite.rules, &histories);
+    // A device may hold the cluster that holds it.
+    additions.device.take();
+    verdicts::add(&mut run, rules, &additions);
     run
 }

@@ -1,6 +1,6 @@
 //! Adds the verdicts of a project's rules to a run, which is then cut off at the first violation.
 
-use crate::cluster::Histories;
+use crate::cluster::Additions;
 use labrpc::schema::KitEvent;
 use protocol::{Rule, Trace, Violation};
 use scenario::{Ending, Run, catch_panic};
@@ -16,7 +16,8 @@ pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
 
 static MODELS: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABILITY));
 
-pub(crate) fn add(run: &mut Run, rules: &'static [Rule], histories: &Histories) {
+pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) {
+    let histories = &additions.histories;
     let trace = Trace::new(&run.records, &run.header.servers);
     let blame = |culprit: &str, panic: String| {
         Err(Violation::undecided(format!("your {culprit} panicked: {panic}")))
@@ -35,6 +36,9 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], histories: &Histories) 
             Err(panic) => blame("model", panic),
         };
         run.verdicts.push(&LINEARIZABILITY, trace.verdict(&LINEARIZABILITY, result));
+    }
+    if let Some((requirement, violation)) = additions.failure.take() {
+        run.verdicts.push(requirement, trace.verdict(requirement, Err(violation)));
     }
     if let Some(model) = protocol::unchecked_model(&trace) {
         let reason = format!(

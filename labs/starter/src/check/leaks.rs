@@ -9,6 +9,7 @@ use crate::regions_by_file;
 use anyhow::anyhow;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
+use mutants::regions::split_solutions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Minimum length of a secret line. Shorter lines, such as `match self.role {`, occur by
@@ -54,6 +55,9 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
         for region in regions {
             let lines = long_lines(region.body(&text));
             secrets.extend(lines.map(|line| (line, solution_of(&region.function))));
+            let (_, blocks) = split_solutions(&text, &region.lab).unwrap_or_default();
+            let origin = format!("the solution to {}", region.lab);
+            secrets.extend(long_lines(&blocks).map(|line| (line, origin.clone())));
         }
     }
     let is_allowed = |path: &str, origin: &str| {

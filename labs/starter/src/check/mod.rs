@@ -90,6 +90,11 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
     let starter = check_leaks(course, &Handout::default())?;
     let interface_of = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+        // Students design what the blocks of solution code contain.
+        let mut text = text.into_owned();
+        for part in &list.parts {
+            text = crate::without_solution(&text, &part.lab);
+        }
         signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
     };
     let mut count = 0;

@@ -49,7 +49,7 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     summary::warn(&Gradebook::load(&store)?);
 
     let kit = Kit::discover()?;
-    let solved = store.released()?;
+    let solved = Some(store.released_parts(&kit)?.join(",")).filter(|parts| !parts.is_empty());
     let mut base =
         starter::generate(&kit.root, &Handout { solved: solved.as_deref(), ..Handout::default() })?;
     base.retain(|path, _| kit.reference.contains_key(path));

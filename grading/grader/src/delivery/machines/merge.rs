@@ -105,9 +105,8 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         }
     }
 
-    if out.released()?.is_some()
-        && let Ok(kit) = Kit::discover()
-    {
+    let has_releases = out.released()?.is_some() || Releases::load(&out)?.parts().next().is_some();
+    if has_releases && let Ok(kit) = Kit::discover() {
         Releases::compare(&out, &kit)?;
     }
     report(&out, &summary::write(&out)?);

@@ -18,7 +18,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::world::Alarm;
-use tracecheck_schema::{Record, Server};
+use tracecheck_schema::{Record, Server, Trace, write_record};
 
 /// Creates the host, and makes it the world of tokio's functions.
 pub(super) fn start(setup: Setup) -> Rc<dyn Host> {
@@ -118,7 +118,13 @@ impl Sink for GuestSink {
         0
     }
 
-    fn take(&self, Record { event, state, cause, .. }: Record) {
+    fn take(&self, record: Record) {
+        if record.event.action().trace() == Trace::Utrace {
+            let mut line = Vec::new();
+            write_record(&record, &mut line);
+            return act(Action::Traced(String::from_utf8_lossy(&line).into_owned()));
+        }
+        let Record { event, state, cause, .. } = record;
         act(Action::Record { event: CompactEvent(event), state, cause });
     }
 

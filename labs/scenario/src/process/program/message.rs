@@ -89,6 +89,8 @@ pub(super) enum Action {
         state: Option<State>,
         cause: Option<Stamp>,
     },
+    /// A `tracing` event or span, as a line of a trace. Its fields can be read only as JSON.
+    Traced(String),
     Print(String),
     Serve(String),
     Spawn(TaskId),

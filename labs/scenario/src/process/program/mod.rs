@@ -27,8 +27,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::rc::Rc;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use tracecheck_schema::{Event, Node, Server};
+
+/// The limits for the names of students' own services, which are never freed.
+const MAX_SERVICES: usize = 100;
+const MAX_NAME_BYTES: usize = 1_000;
 
 /// Opens a connection to a service on a server.
 pub type Dial = Rc<dyn Fn(Server, &'static str) -> Rc<dyn Wire>>;
@@ -131,7 +135,8 @@ impl<P: 'static, A: DeserializeOwned, R: Serialize + 'static> Entry for AsyncFun
 
 /// The programs of a test target.
 pub struct Programs {
-    /// The names of the services that they provide and call.
+    /// The names of the services that they provide and call. The list is empty if students name
+    /// the services themselves. Such programs also record `tracing` events.
     pub services: &'static [&'static str],
     /// All their starts and functions.
     pub entries: &'static [&'static [&'static dyn Entry]],
@@ -157,8 +162,27 @@ impl Programs {
     }
 
     fn service(name: &str) -> Option<&'static str> {
-        Programs::get().services.iter().copied().find(|service| *service == name)
+        static NAMES: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+        if !Programs::are_open() {
+            return Programs::get().services.iter().copied().find(|service| *service == name);
+        }
+
+        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        if !names.contains(&name) && names.len() < MAX_SERVICES && name.len() <= MAX_NAME_BYTES {
+            names.push(name.to_owned().leak());
+        }
+        names.iter().copied().find(|known| *known == name)
     }
+
+    /// Whether students design the services and the events.
+    fn are_open() -> bool {
+        Programs::get().services.is_empty()
+    }
+}
+
+/// Returns whether programs run in processes of their own.
+pub fn is_apart() -> bool {
+    super::is_apart()
 }
 
 /// A running program of type `P`. It is dropped with its last clone; its tasks continue.

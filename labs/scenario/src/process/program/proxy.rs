@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use tarpc::ServerError;
 use tarpc::client::RpcError;
-use tracecheck_schema::{Event, Node, Trace};
+use tracecheck_schema::{Event, KitEvent, Line, Node, Stamp, State, Trace, read_line};
 
 pub(super) const INVALID_RESPONSE: &str = "sent an invalid response";
 
@@ -295,11 +295,12 @@ impl Proxy {
             |name: &str| Programs::service(name).unwrap_or_else(|| reject(INVALID_RESPONSE));
         match action {
             Action::Record { event: CompactEvent(event), state, cause } => {
-                if !may_record(self.id(), &event) || !self.audit.borrow_mut()(&event) {
-                    reject("recorded an event that did not happen");
-                }
-                host.recorder().record(event, state, cause);
+                self.record(event, state, cause);
             }
+            Action::Traced(line) => match read_line(&line, false) {
+                Ok(Line::Record(record)) => self.record(record.event, None, record.cause),
+                _ => reject(INVALID_RESPONSE),
+            },
             Action::Print(text) => labrpc::print(format_args!("{text}"), true),
             Action::Serve(service) => {
                 let service = known(&service);
@@ -333,6 +334,13 @@ impl Proxy {
                 reject(INVALID_RESPONSE);
             }
         }
+    }
+
+    fn record(&self, event: Event, state: Option<State>, cause: Option<Stamp>) {
+        if !may_record(self.id(), &event) || !self.audit.borrow_mut()(&event) {
+            reject("recorded an event that did not happen");
+        }
+        self.environment.host.recorder().record(event, state, cause);
     }
 
     fn add_task(self: &Rc<Self>, id: TaskId) {
@@ -408,6 +416,12 @@ fn may_record(node: Node, event: &Event) -> bool {
         | Event::ControllerCrash {}
         | Event::ControllerCut { .. }
         | Event::ShardsSettled {} => false,
-        _ => event.action().trace() != Trace::Utrace,
+        // The kit's events say that a run is complete, or what an operation has returned.
+        Event::Logged { name, .. } => {
+            Programs::are_open()
+                && !KitEvent::is_reserved(name)
+                && KitEvent::decode(event).is_none()
+        }
+        _ => Programs::are_open() || event.action().trace() != Trace::Utrace,
     }
 }

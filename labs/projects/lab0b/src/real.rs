@@ -1,0 +1,157 @@
+//! The word count job on a real file system, for one server's process.
+
+use anyhow::{Context, bail};
+use lab0b::COORDINATOR;
+use lab0b::job::{KeyValue, Request, Response, Shape};
+use protocol::{Node, NodeId};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+use tracing::info;
+
+/// The environment variable that tells a server's process its directory.
+pub(crate) const DIRECTORY_VAR: &str = "LAB0B_DIRECTORY";
+pub(crate) const PARTITIONS: usize = 4;
+/// All map tasks together are slowed down by this much, which leaves time to kill a worker.
+const TOTAL_DELAY: Duration = Duration::from_secs(45);
+const MAX_DELAY: Duration = Duration::from_secs(2);
+
+/// Returns the words of a text, in lower case.
+pub(crate) fn words(text: &str) -> impl Iterator<Item = String> {
+    let words = text.split(|character: char| !character.is_alphabetic());
+    words.filter(|word| !word.is_empty()).map(str::to_lowercase)
+}
+
+/// Starts a server, which ends with the program that has started it.
+pub(crate) fn start(node: Node) {
+    std::thread::spawn(|| {
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        std::process::exit(0);
+    });
+    // Otherwise a panic would end only its task, and the job would wait forever.
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        print_panic(panic);
+        std::process::exit(1);
+    }));
+
+    let directory = Directory(std::env::var_os(DIRECTORY_VAR).unwrap_or_default().into());
+    let id = node.id();
+    let backend = move |request| {
+        let directory = directory.clone();
+        Box::pin(async move {
+            directory.perform(id, request).await.unwrap_or_else(|error| {
+                eprintln!("error: {error:#}");
+                std::process::exit(1)
+            })
+        }) as _
+    };
+    lab0b::start_with(node, Rc::new(backend));
+}
+
+/// The directory of a run. It has `inputs`, the shared `files`, and each server's disk, trace and
+/// output.
+#[derive(Clone)]
+pub(crate) struct Directory(PathBuf);
+
+impl Directory {
+    pub(crate) fn create(root: &Path, inputs: &[String]) -> anyhow::Result<Directory> {
+        if root.exists() {
+            bail!("{} already exists. Pass a new directory as the first argument", root.display());
+        }
+        let context = || format!("cannot write to {}", root.display());
+        fs::create_dir_all(root.join("files")).with_context(context)?;
+        fs::create_dir_all(root.join("inputs")).with_context(context)?;
+
+        let directory = Directory(root.to_owned());
+        for (input, text) in inputs.iter().enumerate() {
+            fs::write(directory.input(input), text).with_context(context)?;
+        }
+        Ok(directory)
+    }
+
+    pub(crate) fn root(&self) -> &Path {
+        &self.0
+    }
+
+    pub(crate) fn log(&self, server: usize) -> PathBuf {
+        self.0.join(format!("s{server}.log"))
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.0.join("finished").exists()
+    }
+
+    fn input(&self, input: usize) -> PathBuf {
+        self.0.join("inputs").join(input.to_string())
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.0.join("files").join(name)
+    }
+
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(self.0.join(folder))? {
+            names.push(entry?.file_name().to_string_lossy().into_owned());
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// Returns the pairs of a file, if it exists.
+    pub(crate) fn read(&self, name: &str) -> anyhow::Result<Option<Vec<KeyValue>>> {
+        match fs::read(self.file(name)) {
+            Ok(json) => {
+                serde_json::from_slice(&json).with_context(|| format!("{name} is incomplete"))
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => bail!("cannot read {name}: {error}"),
+        }
+    }
+
+    async fn perform(&self, node: NodeId, request: Request) -> anyhow::Result<Response> {
+        if let Some(name) = request.invalid_name() {
+            bail!("invalid file name {name:?}. Use letters, digits, `-`, `_` and `.`");
+        }
+        let result = match request {
+            Request::Shape => {
+                let inputs = self.list("inputs")?.len();
+                return Ok(Response::Shape(Shape { inputs, partitions: PARTITIONS }));
+            }
+            Request::Map(input) => return self.map(input).await,
+            Request::Reduce(_, values) => return Ok(Response::Value(values.len().to_string())),
+            Request::Read(name) => {
+                return Ok(self.read(&name)?.map_or(Response::NotFound, Response::Pairs));
+            }
+            Request::List => return Ok(Response::Names(self.list("files")?)),
+            Request::Write(name, pairs) => fs::write(self.file(&name), serde_json::to_vec(&pairs)?),
+            Request::Rename(from, to) => {
+                info!(from, to, "Rename");
+                fs::rename(self.file(&from), self.file(&to))
+            }
+            Request::Remove(name) => fs::remove_file(self.file(&name)),
+            Request::Returned if node == COORDINATOR.into() => {
+                fs::write(self.0.join("finished"), "")
+            }
+            Request::Returned => Ok(()),
+        };
+        match result {
+            Ok(()) => Ok(Response::Done),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Response::NotFound),
+            Err(error) => bail!("cannot write to {}: {error}", self.0.display()),
+        }
+    }
+
+    async fn map(&self, input: usize) -> anyhow::Result<Response> {
+        info!(input, "Map");
+        let text = fs::read_to_string(self.input(input));
+        let text = text.with_context(|| format!("cannot read input {input}"))?;
+        let inputs = self.list("inputs")?.len() as u32;
+        tokio::time::sleep(MAX_DELAY.min(TOTAL_DELAY / inputs)).await;
+        let pairs = words(&text).map(|key| KeyValue { key, value: "1".to_owned() });
+        Ok(Response::Pairs(pairs.collect()))
+    }
+}

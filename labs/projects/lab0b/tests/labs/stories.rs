@@ -1,0 +1,341 @@
+//! The job and the faults of each test.
+//!
+//! A story waits for steps of the workers. It ends early if the job finishes without such a step.
+
+use crate::job::{TestJob, WORDS};
+use crate::world::{Call, Requirement, Step, Task, WRITE_TIME, World};
+use lab0b::COORDINATOR;
+use lab0b::job::Shape;
+use protocol::{Server, Violation};
+use protocol_sim::{Cluster, Link};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const SECOND: Duration = Duration::from_secs(1);
+const SHORT_TASK: Duration = Duration::from_millis(300);
+const LONG_TASK: Duration = Duration::from_secs(2);
+const MIN_PARALLEL_WORKERS: usize = 3;
+const MAX_CALLS_PER_S: u64 = 50;
+const ODD_KEYS: &[&str] = &["", " ", "a b", "a\nb", "A", "a", "../x", "größe"];
+
+const PARALLELISM: Requirement = Requirement("parallelism", "Workers run tasks in parallel.");
+const ONCE: Requirement = Requirement("once", "Without a fault, no task runs twice.");
+const DURABILITY: Requirement =
+    Requirement("durability", "After a crash, the coordinator repeats no finished task.");
+const FEW_CALLS: Requirement =
+    Requirement("few-calls", "There are at most 50 calls per second and worker.");
+
+fn start(cluster: &Cluster, inputs: usize, partitions: usize, task_time: Duration) -> Rc<World> {
+    let job = TestJob::new(&cluster.sim, Shape { inputs, partitions }, WORDS, false);
+    World::start(cluster, job, task_time)
+}
+
+fn is_call(_: Server, step: Step) -> bool {
+    matches!(step, Step::Calling(_))
+}
+
+fn is_map(_: Server, step: Step) -> bool {
+    matches!(step, Step::Calling(Task::Map(_)))
+}
+
+fn is_reduce(_: Server, step: Step) -> bool {
+    matches!(step, Step::Calling(Task::Reduce(_)))
+}
+
+impl World {
+    /// Crashes the next worker that takes such a step, for good.
+    async fn kill_at(&self, is_wanted: impl Fn(Server, Step) -> bool) {
+        if let Some(worker) = self.next(is_wanted).await {
+            self.note_fault(worker, "crashed in");
+            self.cluster.kill(worker);
+        }
+    }
+
+    /// Pauses the next worker that takes such a step.
+    async fn pause_at(&self, is_wanted: impl Fn(Server, Step) -> bool) -> Option<Server> {
+        let worker = self.next(is_wanted).await?;
+        self.note_fault(worker, "stalled in");
+        self.cluster.sim.pause(worker);
+        Some(worker)
+    }
+
+    /// Returns the task of a worker's latest call.
+    fn task_of(&self, worker: Server) -> Option<Task> {
+        self.state.borrow().calls.iter().rfind(|call| call.worker == worker).map(|call| call.task)
+    }
+
+    /// Returns the map tasks whose call has returned, and the reduce tasks whose output exists.
+    fn finished_tasks(&self) -> Vec<Task> {
+        let state = self.state.borrow();
+        let maps = state.calls.iter().filter(|call| call.key().is_none() && call.ended.is_some());
+        maps.map(|call| call.task)
+            .chain(state.published.iter().copied().map(Task::Reduce))
+            .collect()
+    }
+
+    fn has_mapped_everything(&self) -> bool {
+        let finished = self.finished_tasks();
+        (0..self.job.shape.inputs).all(|input| finished.contains(&Task::Map(input)))
+    }
+}
+
+pub(crate) async fn one_worker(cluster: Cluster) {
+    start(&cluster, 3, 2, SHORT_TASK).finish().await;
+}
+
+pub(crate) async fn odd_job(cluster: Cluster) {
+    let job = TestJob::new(&cluster.sim, Shape { inputs: 3, partitions: 11 }, ODD_KEYS, true);
+    World::start(&cluster, job, SHORT_TASK).finish().await;
+}
+
+pub(crate) async fn parallel(cluster: Cluster) {
+    let world = start(&cluster, 8, 8, LONG_TASK);
+    world.finish().await;
+
+    let calls = &world.state.borrow().calls;
+    let (maps, reduces) = calls.iter().partition(|call| matches!(call.task, Task::Map(_)));
+    let phases: [(&str, Vec<&Call>); 2] = [("map", maps), ("reduce", reduces)];
+    for (function, calls) in phases {
+        let peak = calls.iter().map(|call| workers_at(&calls, call.began)).max().unwrap_or(0);
+        if peak < MIN_PARALLEL_WORKERS {
+            let message = format!("At most {peak} of the 4 workers called `{function}` at a time.");
+            let mut violation = Violation::new(message);
+            for call in calls.iter().take(4) {
+                violation = violation.shown_at(call.record, "");
+            }
+            world.fail(PARALLELISM, violation);
+        }
+    }
+}
+
+/// Returns the number of workers that are in one of these calls at this time.
+fn workers_at(calls: &[&Call], time: Duration) -> usize {
+    let running = calls.iter().filter(|call| call.began <= time && call.ended > Some(time));
+    running.map(|call| call.worker).collect::<BTreeSet<_>>().len()
+}
+
+pub(crate) async fn once(cluster: Cluster) {
+    let world = start(&cluster, 12, 12, LONG_TASK);
+    while world.next(is_call).await.is_some() {
+        forbid_repetition(&world, ONCE, "although nothing had failed", |_| true);
+    }
+}
+
+/// Fails if the latest call repeats an earlier one for which `is_final` holds.
+fn forbid_repetition(
+    world: &World,
+    requirement: Requirement,
+    remark: &str,
+    is_final: impl Fn(&Call) -> bool,
+) {
+    let calls = &world.state.borrow().calls;
+    let Some((second, earlier)) = calls.split_last() else { return };
+    let is_repeated = |call: &&Call| call.task == second.task && call.key() == second.key();
+    let Some(first) = earlier.iter().filter(is_repeated).find(|call| is_final(call)) else {
+        return;
+    };
+
+    let call = match first.task {
+        Task::Map(input) => format!("`map` for input {input}"),
+        Task::Reduce(_) => format!("`reduce` for {:?}", first.key().unwrap_or_default()),
+    };
+    let message = format!(
+        "{} called {call} again after {:.1} s, {remark}.",
+        second.worker,
+        (second.began - first.began).as_secs_f64()
+    );
+    let violation = Violation::new(message).shown_at(first.record, "the first time");
+    world.fail(requirement, violation.shown_at(second.record, "again"));
+}
+
+pub(crate) async fn idle_workers(cluster: Cluster) {
+    let world = start(&cluster, 1, 1, LONG_TASK);
+    world.next(is_map).await;
+    let before = cluster.sim.counters().rpcs;
+    sleep(LONG_TASK).await;
+
+    let calls = cluster.sim.counters().rpcs - before;
+    let limit = 4 * (MAX_CALLS_PER_S * LONG_TASK.as_secs() + 1);
+    let last = cluster.sim.recorder(COORDINATOR.into()).and_then(|recorder| recorder.last());
+    if let Some(last) = last.filter(|_| calls > limit) {
+        let message = format!(
+            "The servers made {calls} calls in the 2 s that the only map task took. The limit is \
+             {limit}."
+        );
+        world.fail(FEW_CALLS, Violation::new(message).shown_at(last, "the last of them"));
+    }
+    world.finish().await;
+}
+
+pub(crate) async fn atomic_output(cluster: Cluster) {
+    let world = start(&cluster, 2, 3, SHORT_TASK);
+    world.watches_output.set(true);
+    world.finish().await;
+}
+
+pub(crate) async fn crash_in_map(cluster: Cluster) {
+    let world = start(&cluster, 6, 3, SHORT_TASK);
+    world.kill_at(is_map).await;
+    world.kill_at(|_, step| step == Step::Writing).await;
+    world.finish().await;
+}
+
+pub(crate) async fn crash_in_reduce(cluster: Cluster) {
+    let world = start(&cluster, 2, 6, SHORT_TASK);
+    world.kill_at(is_reduce).await;
+    world.kill_at(|_, step| step == Step::Writing).await;
+    world.kill_at(|_, step| step == Step::Published).await;
+    world.finish().await;
+}
+
+pub(crate) async fn restarts(cluster: Cluster) {
+    let world = start(&cluster, 2, 2, SHORT_TASK);
+    let mut hit = Vec::new();
+    while let Some(worker) =
+        world.next(|_, step| matches!(step, Step::Calling(task) if !hit.contains(&task))).await
+    {
+        hit.extend(world.task_of(worker));
+        world.note_fault(worker, "crashed in");
+        cluster.sim.crash(worker.into());
+        sleep(SECOND).await;
+        cluster.restart(worker);
+    }
+}
+
+pub(crate) async fn lost_calls(cluster: Cluster) {
+    let world = start(&cluster, 5, 3, SHORT_TASK);
+    let servers = cluster.servers();
+    for is_wanted in [is_map, is_reduce] {
+        cluster.sim.isolate(COORDINATOR, &servers);
+        sleep(6 * SECOND).await;
+        cluster.sim.heal_all(&servers);
+        world.next(is_wanted).await;
+    }
+
+    // The coordinator gets every report and request, but nobody learns of that.
+    cluster.sim.links(&Link { lose_replies: 1_000, ..Link::reliable() });
+    sleep(3 * SECOND).await;
+    cluster.sim.links(&Link { lose_requests: 300, lose_replies: 300, ..Link::unreliable() });
+    finish_after_faults(&world).await;
+}
+
+pub(crate) async fn repeated_calls(cluster: Cluster) {
+    let world = start(&cluster, 6, 4, SECOND);
+    cluster.sim.links(&Link::reliable().duplicating(1_000));
+    finish_after_faults(&world).await;
+}
+
+/// Lets the job run for a while on faulty links, and finish on reliable ones.
+async fn finish_after_faults(world: &World) {
+    let _ = timeout(50 * SECOND, world.finish()).await;
+    world.cluster.sim.links(&Link::reliable());
+    world.finish().await;
+}
+
+pub(crate) async fn late_reports(cluster: Cluster) {
+    let world = start(&cluster, 7, 2, SECOND);
+    // One of the two tasks has the number of a reduce task, and the other has not.
+    let first = world.pause_at(|_, step| step == Step::Calling(Task::Map(0))).await;
+    let second = world.pause_at(|_, step| step == Step::Calling(Task::Map(6))).await;
+
+    // If a late report counted for this task, the coordinator would no longer wait for it.
+    world.kill_at(|_, step| step == Step::Calling(Task::Reduce(0))).await;
+    for worker in first.into_iter().chain(second) {
+        cluster.sim.resume(worker);
+    }
+    world.finish().await;
+}
+
+pub(crate) async fn late_writer(cluster: Cluster) {
+    let world = start(&cluster, 2, 1, SHORT_TASK);
+    let Some(writer) = world.pause_at(is_map).await else { return };
+    let is_reducer = |_, step| step == Step::Reading && world.has_mapped_everything();
+    let Some(reducer) = world.pause_at(is_reducer).await else { return };
+
+    cluster.sim.resume(writer);
+    let _ = timeout(SECOND, world.kill_at(|id, step| id == writer && step == Step::Writing)).await;
+    cluster.sim.resume(reducer);
+    world.finish().await;
+}
+
+pub(crate) async fn twins(cluster: Cluster) {
+    let world = start(&cluster, 1, 1, SHORT_TASK);
+    race_twins(&world, Task::Map(0)).await;
+    // This one resumes when the job is over, and its input files may have been removed.
+    world.pause_at(|_, step| step == Step::Reading && world.has_mapped_everything()).await;
+    race_twins(&world, Task::Reduce(0)).await;
+    world.finish().await;
+}
+
+/// Lets one worker begin to write a task's first file while another does, and crashes it.
+async fn race_twins(world: &World, task: Task) {
+    let Some(twin) = world.pause_at(|_, step| step == Step::Computed(task)).await else { return };
+    world.next(|id, step| step == Step::Writing && world.task_of(id) == Some(task)).await;
+    sleep(WRITE_TIME / 2).await;
+    world.cluster.sim.resume(twin);
+    let _ = timeout(SECOND, world.kill_at(|id, step| id == twin && step == Step::Writing)).await;
+}
+
+pub(crate) async fn coordinator_crash(cluster: Cluster) {
+    let world = start(&cluster, 8, 8, SECOND);
+    let remark = "although that task was finished before the coordinator crashed";
+
+    world.next(is_map).await;
+    let finished = crash_coordinator(&world).await;
+    while world.next(is_call).await.is_some() {
+        forbid_repetition(&world, DURABILITY, remark, |call| finished.contains(&call.task));
+        if world.state.borrow().calls.last().is_some_and(|call| call.key().is_some()) {
+            break;
+        }
+    }
+
+    let finished = crash_coordinator(&world).await;
+    while world.next(is_call).await.is_some() {
+        forbid_repetition(&world, DURABILITY, remark, |call| finished.contains(&call.task));
+    }
+}
+
+/// Crashes the coordinator after a few tasks, and restarts it. Returns the tasks that workers have
+/// had a second to report.
+async fn crash_coordinator(world: &World) -> Vec<Task> {
+    sleep(5 * SECOND / 2).await;
+    let finished = world.finished_tasks();
+    sleep(SECOND).await;
+    world.cluster.sim.crash(COORDINATOR.into());
+    sleep(2 * SECOND).await;
+    world.cluster.restart(COORDINATOR);
+    finished
+}
+
+pub(crate) async fn everything_crashes(cluster: Cluster) {
+    let world = start(&cluster, 5, 4, SHORT_TASK);
+    let steps: [fn(Server, Step) -> bool; 5] = [
+        is_map,
+        |_, step| step == Step::Writing,
+        is_reduce,
+        |_, step| step == Step::Writing,
+        |_, step| step == Step::Published,
+    ];
+    for is_wanted in steps {
+        world.next(is_wanted).await;
+        for server in cluster.servers() {
+            cluster.sim.crash(server.into());
+        }
+        // The workers come back first, and find no coordinator.
+        for server in cluster.servers().into_iter().rev() {
+            sleep(SECOND / 2).await;
+            cluster.restart(server);
+        }
+    }
+    world.finish().await;
+}
+
+pub(crate) async fn adversary(cluster: Cluster) {
+    let world = start(&cluster, 8, 6, SECOND);
+    for _ in 0..4 {
+        cluster.attack().await;
+    }
+    world.finish().await;
+}

@@ -1,0 +1,130 @@
+//! Runs students' code in one process for each start of a node, as the grader does.
+//!
+//! The tests, their rules, their clients and their device stay in the judging process. A node's
+//! process reaches them only through its host, where each call carries its [`Route`].
+
+use crate::network::SimNetwork;
+use labrpc::schema::{self, Server};
+use labrpc::{Handler, LocalBoxFuture, Packet, Wire, decode, encode};
+use protocol::{Network, Node};
+use scenario::program::{AsyncFunction, Dial, Entry, Environment, Program, Programs, Start};
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::rc::Rc;
+use tarpc::ServerError;
+use tarpc::client::RpcError;
+
+/// Students' code that a test [calls](crate::Cluster::call) on a client.
+pub type Procedure<Argument, Output> = AsyncFunction<Node, Argument, Output>;
+
+static START: Start<Node, u8> = Start { name: "start a node", run: start_node };
+
+/// Lists the [`Procedure`]s that the tests call. Call it before [`main`](crate::main).
+pub fn offer(procedures: &[&'static dyn Entry]) {
+    let entries: &[&dyn Entry] = [&[&START as &dyn Entry], procedures].concat().leak();
+    let programs = Programs {
+        services: &[],
+        entries: vec![entries].leak(),
+        fallback: || Box::new(|_| Vec::new()),
+    };
+    Box::leak(Box::new(programs)).offer();
+}
+
+/// Starts a node in a cluster of so many servers. A server runs the suite's `start`.
+pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
+    let sim = network.sim.clone();
+    let host = sim.start(network.id);
+    let dial: Dial =
+        Rc::new(move |_, service| Rc::new(Router { network: network.clone(), service }));
+    let program = Program::start(&sim, host.clone(), dial, &START, servers);
+
+    // Rules take a node's first record for its start.
+    if host.recorder().last().is_none() {
+        program.reject("did not record its start");
+    }
+    program
+}
+
+fn start_node(environment: Environment, servers: u8) -> Node {
+    let host = environment.host.clone();
+    protocol::record_by_default(host.recorder().clone());
+    let node = Node::start(host.clone(), host.disk(), Rc::new(GuestNetwork(environment)), servers);
+    if node.id().server().is_some() {
+        crate::test::start_server(node.clone());
+    }
+    node
+}
+
+/// Where a call goes. The host's own address, a server, cannot express this.
+#[derive(Clone, Serialize, Deserialize)]
+enum Route {
+    Method(schema::Node, String),
+    Library(Server),
+    Device,
+}
+
+/// The network as a node's process sees it.
+struct GuestNetwork(Environment);
+
+impl GuestNetwork {
+    fn open(&self, route: Route, service: &'static str) -> Rc<dyn Wire> {
+        Rc::new(RoutedWire { route, wire: (self.0.dial)(Server(1), service) })
+    }
+}
+
+impl Network for GuestNetwork {
+    fn wire(&self, to: Server, service: &'static str, method: &str) -> Rc<dyn Wire> {
+        self.wire_to(to.into(), service, method)
+    }
+
+    fn wire_to(&self, to: schema::Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
+        self.open(Route::Method(to, method.to_owned()), service)
+    }
+
+    fn raw_wire(&self, to: Server, service: &'static str, _: labrpc_sim::Describe) -> Rc<dyn Wire> {
+        self.open(Route::Library(to), service)
+    }
+
+    fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
+        (self.0.serve)(service, handler);
+    }
+
+    fn device(&self) -> Option<Rc<dyn Wire>> {
+        Some(self.open(Route::Device, "device"))
+    }
+}
+
+type Reply = LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
+
+struct RoutedWire {
+    route: Route,
+    wire: Rc<dyn Wire>,
+}
+
+impl Wire for RoutedWire {
+    fn call(&self, request: Packet<Vec<u8>>) -> Reply {
+        let body = encode(&(&self.route, serde_bytes::Bytes::new(&request.body)));
+        self.wire.call(Packet { body, ..request })
+    }
+}
+
+/// Passes the calls of a node's process to the simulation.
+struct Router {
+    network: SimNetwork,
+    service: &'static str,
+}
+
+impl Wire for Router {
+    fn call(&self, request: Packet<Vec<u8>>) -> Reply {
+        let Ok((route, body)) = decode::<(Route, serde_bytes::ByteBuf)>(&request.body) else {
+            let error = ServerError::new(ErrorKind::InvalidData, "invalid route".to_owned());
+            return Box::pin(std::future::ready(Err(error.into())));
+        };
+        let wire = match route {
+            Route::Method(to, method) => self.network.wire_to(to, self.service, &method),
+            Route::Library(to) => self.network.raw_wire(to, self.service, |_, _| None),
+            Route::Device => self.network.device().expect("simulated nodes have a device"),
+        };
+        wire.call(Packet { body: body.into_vec(), ..request })
+    }
+}

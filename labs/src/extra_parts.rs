@@ -1,0 +1,32 @@
+//! The parts that a starter has although its course does not, such as lab 0 in a starter of the
+//! whole kit. Commands leave them out unless a student names them or has started them.
+
+use crate::progress::stubs::{is_stub, marked_functions};
+use crate::student_files::{Part, StudentFiles};
+use crate::syllabus::Syllabus;
+use std::path::Path;
+
+/// Returns these parts of the workspace at `root`. Returns none if its lists cannot be read, which
+/// the command then reports.
+pub(crate) fn find(root: &Path) -> Vec<Part> {
+    let (Ok(list), Ok(syllabus)) = (StudentFiles::load(root), Syllabus::load(root)) else {
+        return Vec::new();
+    };
+    if list.parts.iter().all(|part| part.standalone) {
+        return Vec::new();
+    }
+
+    let mut parts = list.parts;
+    parts.retain(|part| part.standalone && !syllabus.parts.contains(&part.lab));
+    let started: Vec<Part> = parts.iter().filter(|part| is_started(root, part)).cloned().collect();
+    parts.retain(|part| !started.iter().any(|other| other.shares_lab(part)));
+    parts
+}
+
+fn is_started(root: &Path, part: &Part) -> bool {
+    part.files.iter().any(|file| {
+        let text = tracecheck::text::read(root.join(file)).unwrap_or_default();
+        let functions = marked_functions(&text, &part.lab);
+        functions.is_empty() || functions.iter().any(|name| !is_stub(&text, &part.lab, name))
+    })
+}
