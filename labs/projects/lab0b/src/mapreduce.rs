@@ -16,7 +16,9 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 /// From this trait, tarpc generates `MapReduceClient`. You may add further services.
+// solution lab0b: Add `#[tarpc::service]` here with your first method. It rejects an empty trait.
 #[tarpc::service]
+// end of solution
 trait MapReduce {
     // solution lab0b: Design the calls between the coordinator and its workers.
     /// Returns what the calling worker should do next.
