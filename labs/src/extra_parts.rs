@@ -1,7 +1,7 @@
 //! The parts that a starter has although its course does not, such as lab 0 in a starter of the
 //! whole kit. Commands leave them out unless a student names them or has started them.
 
-use crate::progress::stubs::{is_stub, marked_functions};
+use crate::stubs::{is_stub, marked_functions};
 use crate::student_files::{Part, StudentFiles};
 use crate::syllabus::Syllabus;
 use std::path::Path;

@@ -37,6 +37,7 @@ pub mod shrink;
 pub mod signatures;
 pub mod starter;
 pub mod step;
+mod stubs;
 pub mod student_files;
 pub mod submit;
 pub mod suggest;

@@ -78,6 +78,7 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
         let part = &scenario.part;
         eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}");
     }
+    let has_passed = run.verdict == RunVerdict::Pass;
     results::record(
         &directory,
         &suite.binary,
@@ -87,7 +88,11 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
     let failures = failures_in_part();
     let current = failures.iter().filter(|last| is_current(last));
     let runs = current.filter_map(|last| last.run.as_ref()).collect();
-    eprint!("{}", results::summary(&workspace.root, runs));
+    let summary = results::summary(&workspace.root, runs);
+    if has_passed && !summary.is_empty() {
+        eprintln!("\nThis run passed. These are the last results of {}:", scenario.part);
+    }
+    eprint!("{summary}");
 }
 
 /// Replays a shrunk run.
@@ -199,7 +204,11 @@ fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
 /// written.
 pub(crate) fn trace_rows(result: &RunLine) -> String {
     result.trace.as_ref().map_or_else(String::new, |path| {
-        format!("  trace       {path}\n              cargo tracecheck log {}\n", shell_word(path))
+        let word = shell_word(path);
+        format!(
+            "  trace       {path}\n              cargo tracecheck log {word}\n              \
+             cargo tracecheck view {word} --open\n"
+        )
     })
 }
 

@@ -18,6 +18,7 @@ fn main() -> std::process::ExitCode {
         submit::uncommitted_and_unpushed_work_is_named,
         upgrade::upgrades_change_only_kit_files,
         upgrade::a_second_upgrade_changes_nothing,
+        upgrade::a_lab_that_the_course_drops_keeps_its_package,
         upgrade::solutions_replace_files_only_on_request,
         upgrade::missing_functions_are_reported,
         upgrade::a_student_gets_the_next_part_in_one_commit,

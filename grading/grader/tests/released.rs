@@ -31,7 +31,10 @@ pub(crate) fn a_released_class_keeps_its_tests_and_points() {
 
 fn assert_tests_and_points_are_kept(release: &str) {
     let root = testkit::workspace_root();
-    for part in crate::intake::student_file_list().parts.into_iter().map(|part| part.lab) {
+    // No release has a standalone lab.
+    let parts =
+        crate::intake::student_file_list().parts.into_iter().filter(|part| !part.standalone);
+    for part in parts.map(|part| part.lab) {
         let path = format!("labs/book/src/{part}.md");
         let Ok(chapter) = Git::at(root).run(&["show", &format!("{release}:{path}")]) else {
             testkit::missing(format!(

@@ -17,6 +17,7 @@ use grader::intake::{SubmissionTime, TimeSource};
 use grader::people::Rubric;
 use grader::runner::earlier::grade_versions_and_own_work;
 use labs::files::Files;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 /// Returns a commit from this many hours after the deadline.
@@ -100,6 +101,24 @@ fn an_earlier_version_is_compared_too_and_other_work_is_listed() {
     assert!(points == 11.25 && flags.contains("it earns 12.5 points"), "{points} {flags}");
     let note = load_grades(&store).release_note().expect("the work is listed");
     assert!(note.ends_with("keeps its points: lab2a of ana."), "{note}");
+}
+
+#[test]
+fn lab_0_and_the_other_labs_are_released_separately() {
+    for commands in [["release lab0a", "release lab2a"], ["release lab2a", "release lab0a"]] {
+        let (_folder, store) = store(&[]);
+        let released = || {
+            let text = std::fs::read(store.path.join("released.json")).expect("it exists");
+            let parts: BTreeMap<String, serde_json::Value> =
+                serde_json::from_slice(&text).expect("it is JSON");
+            Vec::from_iter(parts.into_keys()).join(" ")
+        };
+        grade(&store, commands[0]);
+        assert!(["lab0a", "lab1 lab2a"].contains(&&*released()), "{}", released());
+        grade(&store, commands[1]);
+        assert_eq!(released(), "lab0a lab1 lab2a");
+        assert_eq!(store.released().expect("it is readable").as_deref(), Some("lab2a"));
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The tests of the kit that run Cargo or `kit`.
 
 mod cli;
+mod lab0;
 mod protocol;
 
 use grading::book::tables;

@@ -129,8 +129,9 @@ impl Node {
         for (number, bytes) in records {
             let Some(record) = record::decode(&bytes) else {
                 panic!(
-                    "cannot load record {number}: it is not of type `{}`. Store and load one type, \
-                     such as an enum",
+                    "cannot load record {number}: it is not of type `{}`. `load` returns all records \
+                     that were ever stored, so each must be one element of its result. For several \
+                     kinds of records, use an enum",
                     type_name::<T>()
                 );
             };

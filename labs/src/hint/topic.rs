@@ -118,7 +118,8 @@ impl<'a> HintBook<'a> {
         match &suggest::nearest(name, &names)[..] {
             [] => format!(
                 "{prefix}; expected a function, a test or a rule, for example execute, lab2a_02 or \
-                 E3. Run `cargo labs hint` with no arguments to get a hint for your next task"
+                 E3. Run `cargo labs hint` with no arguments to get a hint for your next task, or name \
+                 the test that has failed"
             ),
             suggestions => format!("{prefix}; did you mean {}?", suggest::list(suggestions, "or")),
         }

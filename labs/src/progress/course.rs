@@ -4,11 +4,11 @@
 //! Parts are in the order of `labs/student-files.toml`, and functions in the order of the hints.
 //! Never builds or runs anything.
 
-use super::stubs::{self, Location};
 use crate::error::CliError;
 use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
 use crate::points::{self, Status, TestResult};
+use crate::stubs::{self, Location};
 use crate::student_files::{self, Part, StudentFiles};
 use crate::syllabus::{Syllabus, is_secret};
 use crate::targets::Workspace;

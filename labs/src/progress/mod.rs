@@ -5,10 +5,9 @@
 //! request, and never grades.
 
 mod course;
-pub(crate) mod stubs;
 
+pub use crate::stubs::{Location, is_stub, locate, marked_functions};
 pub use course::{Course, Function, NextTask, Outcome, PartProgress, Test};
-pub use stubs::{Location, is_stub, locate, marked_functions};
 
 use crate::cli::ProgressArguments;
 use crate::error::CliError;

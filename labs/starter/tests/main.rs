@@ -4,4 +4,5 @@ mod course;
 #[cfg(unix)]
 mod launch;
 mod regions;
+mod standalone;
 mod starter;

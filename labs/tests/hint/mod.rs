@@ -31,8 +31,8 @@ fn texts(folder: &Path, extension: &str) -> Vec<(PathBuf, String)> {
 
 /// Returns the names of all scenarios, found in their sources.
 fn scenarios(root: &Path) -> BTreeSet<String> {
-    let sources =
-        ["raft/tests/labs", "kvserver/tests/labs"].map(|folder| texts(&root.join(folder), ".rs"));
+    let sources = ["raft/tests/labs", "kvserver/tests/labs", "labs/projects"]
+        .map(|folder| texts(&root.join(folder), ".rs"));
     let quoted = sources.iter().flatten().flat_map(|(_, text)| text.split('"').skip(1));
     let is_name = |word: &&str| {
         let mut parts = word.split('_');

@@ -59,7 +59,7 @@ fn part(lab: &str, implemented: usize, functions: usize, results: &[Outcome]) ->
     };
     let tests = results.iter().enumerate().map(make_test).collect();
     let functions = (0..functions).map(make_function).collect();
-    PartProgress { lab: lab.to_owned(), is_provided: false, functions, tests }
+    PartProgress { lab: lab.to_owned(), functions, tests, ..PartProgress::default() }
 }
 
 fn edited(mut part: PartProgress) -> PartProgress {

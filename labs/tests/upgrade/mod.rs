@@ -66,6 +66,15 @@ pub(crate) fn upgrades_change_only_kit_files() {
     assert!(changes(&upgrade_plan).contains(&"a.rs: better stub".to_owned()), "{upgrade_plan:?}");
 }
 
+pub(crate) fn a_lab_that_the_course_drops_keeps_its_package() {
+    let own = "labs/projects/x/src/own.rs";
+    let list = format!("{LIST}[[part]]\nlab = \"x\"\nfiles = [\"{own}\"]\n");
+    let files = [("a.rs", "stub"), (own, "stub"), ("labs/projects/x/Cargo.toml", "1")];
+    let local = with_edits(&starter(&list, &[], &files), &[(own, "mine")]);
+    let upgrade_plan = plan(&local, &starter(LIST, &[], &files[..1]), &[]).expect("it is valid");
+    assert_eq!(changes(&upgrade_plan), [format!("labs/student-files.toml: {LIST}")]);
+}
+
 pub(crate) fn a_second_upgrade_changes_nothing() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1")]);
     let mut local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);

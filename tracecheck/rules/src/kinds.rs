@@ -70,10 +70,34 @@ impl Definition {
                     true => format!("{description} before it had recorded {a}."),
                     false => format!("{description} before it could know of any {a}."),
                 };
-                return Err(Violation::new(message).shown_by(event, "too early"));
+                let hint = self.other_node_hint(trace, event, a)?;
+                let violation = Violation { hint, ..Violation::new(message) };
+                return Err(violation.shown_by(event, "too early"));
             }
         }
         Ok(events.len())
+    }
+
+    /// Points out that another node has recorded the missing cause, if the key hides that.
+    fn other_node_hint(
+        &self,
+        trace: &Trace<'_>,
+        event: &Event,
+        cause: &Pattern,
+    ) -> Result<Option<String>, Violation> {
+        if !self.is_local(event) {
+            return Ok(None);
+        }
+        let fields = self.key_without_node(event);
+        let causes = cause.group(trace, &fields)?.remove(&event.key(&fields)?).unwrap_or_default();
+        let Some(other) = causes.iter().find(|other| trace.happened_before(other, event)) else {
+            return Ok(None);
+        };
+        Ok(Some(format!(
+            "The rule applies to each node separately, so it does not count that {} had recorded \
+             {cause}.",
+            other.node
+        )))
     }
 
     pub(crate) fn at_most_once(&self, trace: &Trace<'_>, pattern: &Pattern) -> Judgement {

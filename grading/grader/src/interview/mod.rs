@@ -365,8 +365,8 @@ mod tests {
     #[test]
     fn every_part_has_a_task() {
         let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks can be parsed");
-        let list = include_str!("../../../../labs/student-files.toml");
-        for part in labs::student_files::StudentFiles::parse(list).expect("it is valid").parts {
+        let list = labs::student_files::StudentFiles::load(testkit::workspace_root());
+        for part in list.expect("it is valid").parts {
             let part = part.lab;
             // An instructor's own labs need none.
             if !part.starts_with("lab") || part == "lab0" {

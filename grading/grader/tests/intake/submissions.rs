@@ -26,9 +26,25 @@ fn the_tree_may_be_at_any_depth() {
             assert_eq!(files(&extracted), [ELECTION], "{path}: {extracted:?}");
             assert_eq!(extracted.files[ELECTION], CODE);
             assert_eq!(extracted.review_reason, None);
-            assert_eq!(extracted.missing.len(), student_file_list().files().len() - 1);
+            let mut list = student_file_list();
+            list.parts.retain(|part| !part.standalone);
+            assert_eq!(extracted.missing.len(), list.files().len() - 1);
         }
     }
+}
+
+#[test]
+fn lab_0_is_expected_only_from_those_who_have_it() {
+    const DETECTOR: &str = "labs/projects/lab0a/src/detector.rs";
+    const MAPREDUCE: &str = "labs/projects/lab0b/src/mapreduce.rs";
+    let extracted =
+        extract_folder(&[(ELECTION, CODE), ("labs/projects/swim/src/detector.rs", CODE)]);
+    assert_eq!(files(&extracted), [ELECTION]);
+    assert!(extracted.notes.is_empty() && !extracted.missing.contains(&DETECTOR.to_owned()));
+
+    let extracted = extract_folder(&[("detector.rs", CODE)]);
+    assert_eq!(files(&extracted), [DETECTOR]);
+    assert!(extracted.missing.contains(&MAPREDUCE.to_owned()));
 }
 
 #[test]

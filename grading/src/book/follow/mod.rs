@@ -107,6 +107,13 @@ pub fn check_steps(files: &Files) -> anyhow::Result<()> {
     Git::at(folder.path()).run(&["init"])?;
     for path in reading_order(files)? {
         for (line, step) in page::steps(text(files, &path)?).context(path.clone())? {
+            // Later diffs change the files that this command creates.
+            if let Step::Run { command, .. } = step
+                && let Some(name) = command.trim().strip_prefix("cargo labs new ")
+            {
+                let project = folder.path().join(scenario::PROJECTS_DIR).join(name);
+                files::write(&labs::new::files(name), &project)?;
+            }
             edit(folder.path(), &step).with_context(|| format!("{path}:{line}"))?;
         }
     }

@@ -1,11 +1,16 @@
-//! Runs one server over TCP: `cargo run -p lab0a -- s1 data localhost:7001 localhost:7002`. With
-//! `c1` in place of `s1`, prints whom each server suspects.
+//! Runs one server over TCP: `cargo run -p lab0a -- s1 DIRECTORY ADDRESS…`. With `c1` in place of
+//! `s1`, prints whom each server suspects.
 
 use lab0a::detector::DetectorClient;
-use protocol::context;
+use protocol::{Node, context};
+
+fn start(node: Node) {
+    println!("{} is running. Press Ctrl-C to crash it.", node.id());
+    lab0a::start(node);
+}
 
 fn main() -> std::process::ExitCode {
-    protocol::main(lab0a::start, async |client| {
+    protocol::main(start, async |client| {
         for server in client.servers() {
             match DetectorClient::from(client.connect(server)).suspects(context()).await {
                 Ok(suspects) => println!("{server} suspects {suspects:?}"),

@@ -1,0 +1,63 @@
+//! Runs lab 0 with real processes: as the grader does, and as a student counts words.
+
+use labrpc::process::{Process, build_programs};
+use labs::run::suites;
+use labs::targets::{Binary, Request, Seeds, Traces, Workspace};
+use scenario::line::RunVerdict;
+use std::io::BufRead;
+use std::process::Command;
+
+fn hashes(binary: &Binary, names: Vec<String>) -> Vec<(String, Option<String>)> {
+    let traces = Traces::Failing { hashes: true };
+    let mut hashes = Vec::new();
+    let result = binary.run(&Request { names, seeds: Seeds::Only(1), jobs: 1, traces }, |line| {
+        assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+        hashes.push((line.scenario, line.hash));
+    });
+    result.expect("the tests run");
+    hashes
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn separate_processes_give_the_same_traces() {
+    let workspace = Workspace::current().expect("the test runs in the workspace");
+    let suites = suites(&workspace, &["lab0".to_owned()]).expect("the programs build");
+    assert_eq!(suites.len(), 2);
+    for suite in suites {
+        let names = Vec::from_iter(suite.scenarios.into_iter().map(|scenario| scenario.name));
+        let together = hashes(&suite.binary, names.clone());
+        assert!(together.len() == names.len() && together.iter().all(|(_, hash)| hash.is_some()));
+        let (apart, _cores) = suite.binary.isolated().expect("its processes start");
+        assert_eq!(hashes(&apart, names), together);
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn words_are_counted_although_servers_are_killed() {
+    let programs = build_programs(testkit::workspace_root(), &["lab0b"]).expect("it builds");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let utf16: Vec<u8> =
+        "\u{feff}Größe, the\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let inputs = [("a", &b"The cat and the dog"[..]), ("b", &utf16), ("empty", b"")];
+    let mut command = Command::new(programs.join("lab0b"));
+    command.current_dir(folder.path()).arg("my run");
+    for (name, bytes) in inputs {
+        std::fs::write(folder.path().join(name), bytes).expect("it is writable");
+        command.arg(name);
+    }
+
+    let (_process, output) = Process::start_piped(&mut command).expect("it starts");
+    let mut lines = output.lines().map(|line| line.expect("it prints text"));
+    // Every map task takes two seconds, so the job is still running.
+    for line in Vec::from_iter(lines.by_ref().take(2)) {
+        let (_, kill) = line.split_once("To crash it: ").expect("it names the command");
+        let status = Command::new("sh").args(["-c", kill]).status();
+        assert!(status.is_ok_and(|status| status.success()));
+    }
+    let rest = Vec::from_iter(lines).join("\n");
+    for expected in ["s1 was killed", "s2 was killed", "all 5 words equal", "3 the", "1 größe"] {
+        assert!(rest.contains(expected), "{rest}");
+    }
+}

@@ -1,0 +1,108 @@
+//! Tests of labs that are outside the sequence, such as lab 0, and of blocks of solution code.
+
+use crate::starter::{course_root, workspace};
+use labs::files::{self, Files};
+use labs::progress::{Course as Progress, render};
+use labs::student_files::{PATH, StudentFiles};
+use labs::targets::Workspace;
+use starter::course::Course;
+use starter::{Handout, generate, invalid_markers};
+
+const MAPREDUCE: &str = "labs/projects/lab0b/src/mapreduce.rs";
+const ELECTION: &str = "raft/src/core/election.rs";
+
+fn starter(course: Option<&str>, through: Option<&str>, solved: Option<&str>) -> Files {
+    let list = StudentFiles::load(course_root()).expect("the list is valid");
+    let course = course.map(|text| Course::parse(text, &list, Vec::new()).expect("it is valid"));
+    let handout = Handout { course: course.as_ref(), through, solved, ..Handout::default() };
+    generate(course_root(), &handout).expect("the parts exist")
+}
+
+fn text(files: &Files, path: &str) -> String {
+    String::from_utf8_lossy(&files[path]).into_owned()
+}
+
+fn is_solved(files: &Files, path: &str) -> bool {
+    !text(files, path).contains("not_implemented!")
+}
+
+fn progress(files: &Files) -> String {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    files::write(files, folder.path()).expect("it is writable");
+    let root = folder.path().to_owned();
+    let workspace = Workspace { target_directory: Some(root.join("target")), root };
+    render(&Progress::load(&workspace).expect("it is a starter"))
+}
+
+#[test]
+fn its_solution_is_included_only_by_name() {
+    for course in [None, Some("parts = ['lab0', 'lab1', 'lab2']")] {
+        for (solved, has_lab0, has_lab2) in
+            [("lab2a", false, true), ("lab0b", true, false), ("lab0b,lab2a", true, true)]
+        {
+            let files = starter(course, None, Some(solved));
+            assert_eq!(is_solved(&files, MAPREDUCE), has_lab0, "{course:?} {solved}");
+            assert_eq!(text(&files, MAPREDUCE).contains("next_task"), has_lab0);
+            assert_eq!(is_solved(&files, ELECTION), has_lab2, "{course:?} {solved}");
+        }
+    }
+}
+
+#[test]
+fn a_course_without_it_has_none_of_its_files() {
+    for files in [starter(Some(""), None, None), starter(None, Some("lab2b"), None)] {
+        assert_eq!(files.keys().find(|path| path.contains("lab0")), None);
+        for path in
+            ["Cargo.toml", "README.md", "labs/book/src/start.md", "labs/book/src/SUMMARY.md"]
+        {
+            assert!(!text(&files, path).contains("lab0"), "{path}");
+        }
+        let list = StudentFiles::parse(&text(&files, PATH)).expect("the list is valid");
+        assert!(list.all().all(|part| !part.standalone));
+        assert!(text(&files, PATH).starts_with("# The files that students own"));
+    }
+    let files = starter(Some("parts = ['lab0']"), Some("lab0a"), None);
+    assert!(files.contains_key("labs/projects/lab0a/Cargo.toml") && !files.contains_key(MAPREDUCE));
+}
+
+#[test]
+fn progress_leads_there_only_if_the_course_or_the_student_has_chosen_it() {
+    let mut files = starter(None, None, None);
+    let shown = progress(&files);
+    assert!(!shown.contains("lab0") && shown.contains("You are working on lab1"), "{shown}");
+
+    let path = "labs/projects/lab0a/src/ordering.rs";
+    let solution = std::fs::read(course_root().join(path)).expect("it exists");
+    files.insert(path.to_owned(), solution);
+    let with_course = starter(Some("parts = ['lab0', 'lab1']"), None, None);
+    for files in [files, with_course, starter(None, Some("lab0a"), None)] {
+        assert!(progress(&files).contains("You are working on lab0a"));
+    }
+}
+
+#[test]
+fn released_upgrade_commands_can_read_the_list() {
+    let text = text(&starter(None, None, None), PATH);
+    let document: toml_edit::DocumentMut = text.parse().expect("it is TOML");
+    for table in document["part"].as_array_of_tables().expect("it has parts") {
+        assert_eq!(Vec::from_iter(table.iter().map(|(key, _)| key)), ["lab", "files"]);
+    }
+    let list = StudentFiles::parse(&text).expect("the list is valid");
+    assert_eq!(list, StudentFiles::load(course_root()).expect("the list is valid"));
+}
+
+#[test]
+fn a_block_that_would_not_be_withheld_is_an_error() {
+    let region = "// region lab2b: append\nfn append() {}\n";
+    for (block, expected) in [
+        ("// solution lab2b: add\nstruct Secret;\n", "log.rs:3: this block has no end"),
+        (
+            "// solution lab2c: add\n// end of solution\n",
+            "log.rs:3: this block needs a lab2c region",
+        ),
+    ] {
+        let folder = workspace(&[("raft/src/log.rs", &format!("{region}{block}"))]);
+        let problems = invalid_markers(folder.path()).expect("it is a workspace");
+        assert!(problems.len() == 1 && problems[0].contains(expected), "{problems:?}");
+    }
+}
