@@ -206,8 +206,8 @@ pub(crate) fn trace_rows(result: &RunLine) -> String {
     result.trace.as_ref().map_or_else(String::new, |path| {
         let word = shell_word(path);
         format!(
-            "  trace       {path}\n              cargo tracecheck log {word}\n              \
-             cargo tracecheck view {word} --open\n"
+            "  trace       {path}\n              cargo tracecheck view {word} --open\n              \
+             cargo tracecheck log {word}\n"
         )
     })
 }
