@@ -1,7 +1,7 @@
 //! Connects a stream to a service. Each client of the server's own protocol gets a session.
 
 use crate::access::session::Sessions;
-use crate::requests::results::MAX_MESSAGE_BYTES;
+use crate::requests::message_size::MAX_MESSAGE_BYTES;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
 use kv_cluster::protocol::NodeRpc;

@@ -6,6 +6,7 @@ mod capabilities;
 pub(crate) mod capacity;
 pub(crate) mod engine;
 pub(crate) mod lab_hooks;
+pub(crate) mod message_size;
 pub(crate) mod metadata;
 pub(crate) mod node_machine;
 mod on_behalf;

@@ -4,16 +4,12 @@
 //! large its results are, and only the server that was asked builds them.
 
 use crate::replication::pacer::{FIRST_STEP, LARGE_RESULT, STEP};
+use crate::requests::message_size::check_message_size;
 use crate::requests::store_server::{LEADER_TIMEOUT, StoreServer, to_client_error};
 use bytesize::ByteSize;
 use kv_cluster::protocol::{NodeError, StoreResult};
 use kv_store::{Answer, Operation, Revision, Scan, Store};
-use postcard::experimental::serialized_size;
 use tokio::sync::SemaphorePermit;
-
-/// The maximum size of a message on the port for servers and `kv`. Commands and snapshot chunks are
-/// far smaller.
-pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Returns the message for a watch that has reached a revision with too many events.
 pub(crate) fn too_many_events(revision: Revision) -> String {
@@ -22,19 +18,6 @@ pub(crate) fn too_many_events(revision: Revision) -> String {
          a response. Read the keys again, and watch from revision {}",
         revision + 1
     )
-}
-
-/// Refuses an answer that the client's protocol cannot carry. HTTP and etcd's API have no limit.
-pub(super) fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
-    let is_native = labrpc::incoming().is_some();
-    if !is_native || serialized_size(answer).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES) {
-        return Ok(());
-    }
-    Err(NodeError::Invalid(format!(
-        "the response exceeds the limit of {}, so the request was not applied. Ask for fewer keys at \
-         a time",
-        ByteSize(MAX_MESSAGE_BYTES as u64).display().iec()
-    )))
 }
 
 impl StoreServer {

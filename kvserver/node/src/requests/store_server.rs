@@ -8,8 +8,8 @@ use crate::replication::{
     Tracer,
 };
 use crate::requests::capacity::Capacity;
+use crate::requests::message_size::check_message_size;
 use crate::requests::node_machine::NodeMachine;
-use crate::requests::results::check_message_size;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_store::auth::{Access, Caller};
