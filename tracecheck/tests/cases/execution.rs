@@ -154,6 +154,29 @@ fn result_cases() -> Cases {
              \"c\"`) then returned not swapped instead of swapped.",
             &["s1#2 c1/1 is first executed", "s1#3 in between: `put x = \"b\"` from the same client",
                 "s1#4 c1/1 is executed again", "s1#5 executed"])
+        .fail("a swap proves that the first repeat was harmless",
+            executed(&[
+                (1, 1, append("x", "a"), done()),
+                (1, 1, append("x", "a"), done()),
+                (1, 2, cas("x", "a", "a"), swapped(true)),
+                (1, 1, append("x", "a"), done()),
+                (1, 3, cas("x", "a", "b"), swapped(false)),
+            ]),
+            "s1 executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 4: c1/3 (`cas x \"a\" \
+             -> \"b\"`) then returned not swapped instead of swapped.",
+            &["s1#2 c1/1 is first executed", "s1#4 in between: `cas x \"a\" -> \"a\"` from the same client",
+                "s1#5 c1/1 is executed again", "s1#6 executed"])
+        .fail("either of two repeats was executed",
+            executed(&[
+                (1, 1, append("x", "a"), done()),
+                (1, 1, append("x", "a"), done()),
+                (1, 1, append("x", "a"), done()),
+                (1, 2, get("x"), value("aa")),
+            ]),
+            "s1 may have executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 2: c1/2 (`get \
+             x`) then returned \"aa\" instead of \"a\". Executing the repeat at entry 3 would also \
+             explain that.",
+            &["s1#2 c1/1 is first executed", "s1#3 c1/1 may be executed again", "s1#5 executed"])
         .pass("an abandoned write is executed after a later get", abandoned(done(), "a"), 3)
         .pass("an abandoned write is skipped after a later get", abandoned(KvOutcome::Unknown {}, ""), 3)
         .pass("two servers, every operation, retries and a repeated get", every_operation(), 26)

@@ -46,6 +46,8 @@ pub(crate) struct ServerView {
     pub(crate) disk: Option<DiskState>,
     /// The vote that the server restored.
     pub(crate) restored_vote: Option<(Term, Server)>,
+    /// The last record whose state has another vote than the one before it.
+    pub(crate) vote_changed: Option<Stamp>,
     /// The highest term in a message from a leader since the last election timeout.
     pub(crate) last_leader_contact: Option<(Term, Stamp)>,
     /// The last election timeout.
@@ -128,6 +130,9 @@ impl ServerView {
         }
 
         if let Some(state) = record.state {
+            if self.state.is_some_and(|(old, _)| old.voted_for != state.voted_for) {
+                self.vote_changed = Some(record.at);
+            }
             self.state = Some((state, record.at));
             self.synced = false;
         }

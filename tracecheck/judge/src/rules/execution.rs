@@ -1,6 +1,6 @@
 //! Compares what services execute with a replay of the log (K5).
 
-use super::replay::{Entry, ExpectedOutcome, Replay};
+use super::replay::{Entry, ExpectedOutcome, Reexecution, Replay};
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
@@ -199,16 +199,10 @@ impl Execution<'_> {
             return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
 
-        if let Some(repeated_at) = replay.find_reexecuted_write(index - 1, call, outcome) {
+        if let Some(repeat) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let consequence =
                 format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
-            return Some(repeated_write_failure(
-                server,
-                restored,
-                repeated_at,
-                replay,
-                &consequence,
-            ));
+            return Some(repeated_write_failure(server, restored, repeat, replay, &consequence));
         }
 
         let message =
@@ -233,7 +227,7 @@ fn describe_restore((upto, inc): (Index, u32)) -> (&'static str, String) {
 fn repeated_write_failure(
     server: Server,
     restored: Option<(Index, u32)>,
-    (repeated_at, write): (Index, &Entry),
+    Reexecution { write: (repeated_at, write), alternative }: Reexecution<'_>,
     replay: &Replay,
     consequence: &str,
 ) -> Failure {
@@ -246,22 +240,28 @@ fn repeated_write_failure(
         .filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
     let (since, reason) = restored.map(describe_restore).unwrap_or_default();
 
-    let message = match first {
+    let executed = if alternative.is_some() { "may have executed" } else { "executed" };
+    let mut message = match first {
         Some((first, _)) if restored.is_some() => format!(
-            "{server} executed {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
+            "{server} {executed} {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
              it had already been executed as entry {first}: {consequence}."
         ),
         Some((first, _)) => {
             format!(
-                "{server} executed {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
+                "{server} {executed} {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
                  {consequence}."
             )
         }
         None => format!(
-            "{server} executed {op} (`{call}`) as entry {repeated_at}, after a newer operation \
+            "{server} {executed} {op} (`{call}`) as entry {repeated_at}, after a newer operation \
              from the same client: {consequence}."
         ),
     };
+
+    if let Some(other) = alternative {
+        message += &format!(" Executing the repeat at entry {other} would also explain that.");
+    }
+    let note = if alternative.is_some() { "may be executed again" } else { "is executed again" };
 
     let expected = match newer_op {
         Some(newer_op) if restored.is_none() => format!(
@@ -292,7 +292,7 @@ fn repeated_write_failure(
     Failure::new(message, expected)
         .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
         .shown_by_all(suspect)
-        .shown_by(write.at, format!("{op} is executed again"))
+        .shown_by(write.at, format!("{op} {note}"))
 }
 
 impl Executions {
@@ -374,10 +374,10 @@ impl Executions {
         let restored = restored.map(|index| (index, inc));
 
         let failure = match self.replay.find_reexecuted_write(self.replay.upto(), call, &outcome) {
-            Some(repeated_at) => {
+            Some(repeat) => {
                 let consequence =
                     format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
-                repeated_write_failure(server, restored, repeated_at, &self.replay, &consequence)
+                repeated_write_failure(server, restored, repeat, &self.replay, &consequence)
             }
             None => Failure::new(
                 format!(

@@ -5,6 +5,8 @@
 
 mod repeated_writes;
 
+pub(super) use repeated_writes::Reexecution;
+
 use crate::context::Context;
 use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
 use std::collections::BTreeMap;

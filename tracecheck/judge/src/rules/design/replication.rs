@@ -3,7 +3,7 @@
 use crate::context::{Context, PerServer};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::join_and;
+use crate::wording::{join_and, pluralize};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
@@ -271,6 +271,7 @@ impl Replication {
             if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
         let count = shortfall.format_count("server", "servers");
         let required = shortfall.required;
+        let quorum = pluralize(required.into(), "server");
         let (entry, subject) = if is_old {
             let entry = format!("entry {index} from the earlier term {entry_term}");
             (entry, format!("a later entry from its current term {term}"))
@@ -283,9 +284,7 @@ impl Replication {
                 "{server} committed {entry} when {count} had confirmed {subject}{list}; a quorum \
                  is {required}."
             ),
-            format!(
-                "{server} should have waited until {required} servers had confirmed {subject}."
-            ),
+            format!("{server} should have waited until {quorum} had confirmed {subject}."),
         );
         Some(failure.shown_by_all(self.witnesses(cx, record.at, needed)))
     }

@@ -157,6 +157,7 @@ impl OneVote {
     /// Checks that the state contains a vote, for the rest of the term and incarnation.
     fn check_vote_kept(
         &mut self,
+        cx: &Context,
         server: Server,
         state: State,
         record: &Record,
@@ -176,11 +177,12 @@ impl OneVote {
                      could vote twice."
                 ),
             );
-            return Some(
-                failure
-                    .shown_by(at, "its vote")
-                    .shown_by(record.at, "the same term without the vote"),
-            );
+            // This rule skips most records, so the vote may have been lost in an earlier step.
+            let lost_at = cx.server(server).and_then(|view| view.vote_changed).unwrap_or(record.at);
+            let failure = failure
+                .shown_by(at, "its vote")
+                .shown_by(lost_at, "the same term without the vote");
+            return Some(failure.shown_by_all((lost_at != record.at).then_some((record.at, ""))));
         }
 
         if let (Event::VoteConfirm { candidate_server_id: to, term, .. }, None) =
@@ -208,7 +210,7 @@ impl OneVote {
 impl Rule for OneVote {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if let (Some(server), Some(state)) = (cx.judged(record), record.state)
-            && let Some(failure) = self.check_vote_kept(server, state, record)
+            && let Some(failure) = self.check_vote_kept(cx, server, state, record)
         {
             return tally.fail(failure);
         }
@@ -246,8 +248,11 @@ impl Rule for OneVote {
             format!("{voter} should have refused to vote for {candidate}.")
         };
 
+        let restart = (at.inc != record.at.inc && record.at.seq > 1)
+            .then_some((Stamp { seq: 1, ..record.at }, "restarts between the votes"));
         let failure = Failure::new(message, expected)
             .shown_by(at, first_evidence.note("first", voter, first))
+            .shown_by_all(restart)
             .shown_by(record.at, evidence.note("second", voter, candidate));
         tally.fail(failure);
     }

@@ -1,12 +1,12 @@
 //! A candidate needs a quorum to win (E4), then becomes the leader (E5), and a term has one leader
 //! (E6).
 
-use crate::context::{Context, PerServer};
+use crate::context::{Context, PerServer, Trigger};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{candidate_name, join_and, message_name};
 use raftlab_types::sorted::SortedMap;
-use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
 
 pub(crate) const E4: RuleInfo = RuleInfo {
     id: "E4",
@@ -60,7 +60,7 @@ impl Rule for WinsWithQuorum {
             let cast =
                 if cx.real_disks && vote.voter != server { vote.sent } else { Some(vote.at) };
             let note = if !cast.is_some_and(|cast| cx.order.happens_before(cast, record.at)) {
-                format!("a vote that {server} had not received yet")
+                format!("a vote that {server} had not received")
             } else if !configuration.is_voter(vote.voter) {
                 "not a voter, so this vote does not count".to_owned()
             } else {
@@ -100,9 +100,28 @@ impl Rule for WinsWithQuorum {
             ),
             format!("{server} should have waited for {missing_votes}."),
         );
-        let failure = failure.shown_by_all(notes).shown_by(record.at, "declares itself the winner");
+        let failure = failure
+            .shown_by_all(notes)
+            .shown_by_all(reply_without_vote(cx, server, term))
+            .shown_by(record.at, "declares itself the winner");
         tally.fail_unless_missing(cx.missing(), format_args!("votes for {server}"), failure);
     }
+}
+
+/// Returns the reply that the winner was handling, if it is not a vote for this term.
+fn reply_without_vote(cx: &Context, server: Server, term: Term) -> Option<(Stamp, String)> {
+    let Trigger::Message { kind, from, term: reply_term, .. } = cx.step(server).trigger else {
+        return None;
+    };
+    let has_voted = cx.votes(term, server).iter().any(|vote| vote.voter == from);
+    let note = match kind {
+        Kind::PreVoteReply => "a reply to a pre-vote, not a vote".to_owned(),
+        Kind::VoteReply if reply_term != term || !has_voted => {
+            format!("not a vote for term {term}")
+        }
+        _ => return None,
+    };
+    Some((cx.server(server)?.last_arrival?, note))
 }
 
 pub(crate) const E5: RuleInfo = RuleInfo {
@@ -301,8 +320,8 @@ impl Rule for OneLeader {
             Failure::new(
                 format!("Term {term} has two leaders: {first} was elected first, then {server}."),
                 format!(
-                    "{server} should have lost the election: servers that voted for {first} in \
-                     term {term} must not vote again."
+                    "Only one of them should have won. A server may have voted twice, or a \
+                     candidate may have counted a vote that it did not get."
                 ),
             )
         };

@@ -3,7 +3,7 @@
 use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::join_and;
+use crate::wording::{join_and, pluralize};
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
 
 pub(crate) const L3: RuleInfo = RuleInfo {
@@ -97,6 +97,7 @@ impl Rule for LeaderCommits {
         let voter_list =
             if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
         let holders = shortfall.format_count("server", "servers");
+        let quorum = pluralize(required.into(), "server");
 
         let failure = if entry_term == term {
             Failure::new(
@@ -104,9 +105,7 @@ impl Rule for LeaderCommits {
                     "{server} committed entry {index} in term {term} when {holders} had \
                      it{voter_list}; a quorum is {required}."
                 ),
-                format!(
-                    "{server} should have waited until {required} servers had the entry on disk."
-                ),
+                format!("{server} should have waited until {quorum} had the entry on disk."),
             )
         } else {
             Failure::new(
@@ -116,8 +115,8 @@ impl Rule for LeaderCommits {
                      quorum is {required}."
                 ),
                 format!(
-                    "{server} should have waited until {required} servers had a later entry from \
-                     its current term {term}; committing that entry also commits the earlier ones."
+                    "{server} should have waited until {quorum} had a later entry from its current \
+                     term {term}; committing that entry also commits the earlier ones."
                 ),
             )
         };

@@ -18,30 +18,62 @@ const MAX_STEPS: u32 = 100_000;
 /// Each attempt replays the key's writes.
 const MAX_REPEATS: usize = 100;
 
+/// A repeated write whose second execution explains a wrong result.
+pub(in crate::rules) struct Reexecution<'a> {
+    pub(in crate::rules) write: Write<'a>,
+    /// The index of another repeated write, if the result can also be explained without the first.
+    pub(in crate::rules) alternative: Option<Index>,
+}
+
 impl Replay {
     /// Given a server that executed the entries up to `last` and then returned `answer` for `call`,
-    /// returns the first write that it must have executed twice. Returns `None` if no repeated
-    /// write explains the result.
+    /// returns the first write that it has executed twice. Returns `None` if no repeated write
+    /// explains the result.
     pub(in crate::rules) fn find_reexecuted_write(
         &self,
         last: Index,
         call: &KvCall,
         answer: &KvOutcome,
-    ) -> Option<Write<'_>> {
-        let before = self.entries.range(..=last).map(|(at, entry)| (*at, entry));
-        let writes: Vec<Write<'_>> = before
-            .filter(|(_, entry)| !entry.call.is_get() && entry.call.key() == call.key())
-            .collect();
-
-        match (answer, call) {
-            (KvOutcome::Value { value }, _) => explain_value(&writes, value),
-            (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => {
-                explain_value(&writes, from)
+    ) -> Option<Reexecution<'_>> {
+        let mut writes: Vec<Write<'_>> = Vec::new();
+        let mut last_correct = 0;
+        for (&index, entry) in self.entries.range(..=last) {
+            if entry.call.key() != call.key() {
+                continue;
             }
-            (KvOutcome::Swapped { swapped: false }, _) => explain_result(&writes, call, answer),
-            _ => None,
+            if reveals_value((index, entry)) {
+                last_correct = index;
+            }
+            if !entry.call.is_get() {
+                writes.push((index, entry));
+            }
         }
+        // The key still had the right value at that entry, so no earlier repeat is the cause.
+        writes.retain(|write| !is_repeated(*write) || write.0 > last_correct);
+
+        let write = explain(&writes, call, answer)?;
+        writes.retain(|other| other.0 != write.0);
+        let alternative = explain(&writes, call, answer).map(|(index, _)| index);
+        Some(Reexecution { write, alternative })
     }
+}
+
+fn explain<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
+    match (answer, call) {
+        (KvOutcome::Value { value }, _) => explain_value(writes, value),
+        (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => {
+            explain_value(writes, from)
+        }
+        (KvOutcome::Swapped { swapped: false }, _) => explain_result(writes, call, answer),
+        _ => None,
+    }
+}
+
+/// Whether the entry's result, which has been judged correct, shows the value of its key.
+fn reveals_value(write: Write<'_>) -> bool {
+    let ExpectedOutcome::Exactly(outcome) = &write.1.answer else { return false };
+    !is_repeated(write)
+        && matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { swapped: true })
 }
 
 fn is_repeated((index, entry): Write<'_>) -> bool {
