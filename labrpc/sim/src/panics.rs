@@ -1,22 +1,53 @@
 //! Catches panics in simulated code, records their message and location, and keeps them off the
 //! terminal.
 
-use crate::location::without_root;
+use crate::location::{find_location, is_user_file, without_root};
+use crate::outcome::Abort;
+use labrpc::schema::Node;
 use labrpc::{NotImplemented, STILL_BORROWED, panic_message, with_handled};
+use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
-use std::panic::{self, AssertUnwindSafe};
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
 
 thread_local! {
     /// Whether panics on this thread are being caught.
     static CATCHING: Cell<bool> = const { Cell::new(false) };
-    /// Message and location of the last panic.
-    static LAST_PANIC: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
+    static LAST_PANIC: RefCell<Option<Panic>> = const { RefCell::new(None) };
 }
 
 pub(crate) enum CaughtPanic {
     NotImplemented(NotImplemented),
-    Panic { message: String, place: String },
+    Panic(Panic),
+}
+
+pub(crate) struct Panic {
+    message: String,
+    place: String,
+    /// Captured only if `place` is in a library, where it means nothing to the user.
+    backtrace: Option<Backtrace>,
+}
+
+impl Panic {
+    fn capture(info: &PanicHookInfo<'_>) -> Panic {
+        let message = panic_message(info.payload()).to_owned();
+        let Some(location) = info.location() else {
+            return Panic { message, place: String::new(), backtrace: None };
+        };
+
+        // Backtraces need a lock that all threads share, and waiting for it is not misuse.
+        labrpc_interpose::forbid_blocking(false);
+        // Precompiled parts of the standard library can have relative paths.
+        let is_library = location.file().starts_with("library/") || !is_user_file(location.file());
+        let place = format!("{}:{}", location.file(), location.line());
+        Panic { message, place, backtrace: is_library.then(Backtrace::force_capture) }
+    }
+
+    /// Call this after the turn has ended, because resolving a backtrace takes time.
+    pub(crate) fn into_abort(self, node: Node, t_ns: u64) -> Abort {
+        let place = self.backtrace.as_ref().and_then(find_location).unwrap_or(self.place);
+        Abort::Panic { node, t_ns, message: self.message, place }
+    }
 }
 
 /// Runs `f` and catches any panic.
@@ -28,10 +59,7 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
             if !CATCHING.get() {
                 return previous(info);
             }
-            let location = info.location().map_or_else(String::new, |location| {
-                format!("{}:{}", location.file(), location.line())
-            });
-            LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), location)));
+            LAST_PANIC.set(Some(Panic::capture(info)));
         }));
     });
     let was_catching = CATCHING.replace(true);
@@ -40,17 +68,20 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => {
-            let (message, location) = LAST_PANIC
-                .take()
-                .unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
-            match message.strip_suffix(STILL_BORROWED) {
+            let panic = LAST_PANIC.take().unwrap_or_else(|| Panic {
+                message: panic_message(&*payload).to_owned(),
+                place: String::new(),
+                backtrace: None,
+            });
+            CaughtPanic::Panic(match panic.message.strip_suffix(STILL_BORROWED) {
                 // Blame the code that holds the borrow, not the code that failed to borrow.
-                Some(location) => CaughtPanic::Panic {
+                Some(location) => Panic {
                     message: STILL_BORROWED[2..].to_owned(),
                     place: without_root(location).to_owned(),
+                    backtrace: None,
                 },
-                None => CaughtPanic::Panic { message: with_handled(message), place: location },
-            }
+                None => Panic { message: with_handled(&panic.message), ..panic },
+            })
         }
     })
 }

@@ -31,6 +31,6 @@ pub fn run_standalone<T>(code: impl FnOnce() -> T) -> Result<T, Abort> {
     }
     result.map_err(|caught_panic| match caught_panic {
         CaughtPanic::NotImplemented(stub) => Abort::NotImplemented(stub),
-        CaughtPanic::Panic { message, place } => Abort::Panic { node, t_ns, message, place },
+        CaughtPanic::Panic(panic) => panic.into_abort(node, t_ns),
     })
 }

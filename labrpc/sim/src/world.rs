@@ -197,9 +197,7 @@ impl World {
             }
             Ok(Poll::Ready(())) => self.executor.remove(running),
             Err(CaughtPanic::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
-            Err(CaughtPanic::Panic { message, place: location }) => {
-                return Some(Abort::Panic { node, t_ns, message, place: location });
-            }
+            Err(CaughtPanic::Panic(panic)) => return Some(panic.into_abort(node, t_ns)),
         }
         None
     }

@@ -146,6 +146,7 @@ impl Log {
     ///
     /// # Panics
     /// Panics if this would leave a gap or change entries that the snapshot covers.
+    #[track_caller]
     pub fn replace_from(&mut self, from: Index, entries: Vec<Entry>) {
         assert!(
             from > self.base.0 && from <= self.last_index() + 1,
