@@ -19,6 +19,7 @@ mod disk;
 mod end;
 mod handling;
 mod host;
+mod inspect;
 mod jsonl;
 mod packet;
 mod printed;
@@ -38,6 +39,8 @@ pub use end::{End, Wire};
 pub use futures::future::LocalBoxFuture;
 pub use handling::{handling, with_handled};
 pub use host::Host;
+#[doc(hidden)]
+pub use inspect::{Inspector, inspect, set_inspector};
 pub use jsonl::{JsonLines, emit};
 pub use packet::{Packet, decode, encode};
 pub use printed::{PrintHook, offer_prints, print};

@@ -46,7 +46,9 @@ pub type StartedCore = (Box<dyn AnyCore>, Vec<Effect>);
 
 impl AnyCore for Core {
     fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
+        labrpc::inspect(Some(input), self);
         labrpc::handling(|| input.to_string(), || Core::step(self, input.clone(), out));
+        labrpc::inspect(None, self);
     }
 
     fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {

@@ -10,7 +10,7 @@ use tracecheck::{ColumnOptions, Witness, columns};
 use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 
 /// Maximum number of lines in the table, so that a report fits on one screen.
-const MAX_LINES: usize = 22;
+pub(crate) const MAX_LINES: usize = 22;
 /// Number of context rows in addition to the witnesses.
 const CONTEXT_ROWS: usize = 6;
 /// Number of rows that [`Focus::LastEvents`] shows.
@@ -51,9 +51,9 @@ pub(crate) fn render_shard_history(run: &Run, failure: &Failure, width: usize) -
     Some(story.render(width, SHARD_HISTORY_EVENTS))
 }
 
-/// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing
-/// to show.
-pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
+/// Renders the table, at most `width` characters wide and, unless its witnesses need more,
+/// `max_lines` long. Returns an empty string if there is nothing to show.
+pub(crate) fn render(run: &Run, focus: &Focus, width: usize, max_lines: usize) -> String {
     let (mut selected, witnesses) = match focus {
         Focus::Nothing => return String::new(),
         Focus::Witnesses(witnesses) => {
@@ -68,6 +68,10 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
             }
             (selected, remaining)
         }
+        Focus::Request(witnesses) => {
+            let found = positions(&run.records, witnesses.iter().map(|witness| witness.at));
+            (found.into_values().collect(), Cow::Borrowed(&witnesses[..]))
+        }
         Focus::LastEvents(node) => (last_events(&run.records, *node), Cow::Borrowed(&[][..])),
     };
     selected.extend(print_positions(&run.records).rev().take(MAX_PRINTS));
@@ -75,7 +79,7 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
     // If the table is too long, drop the earliest rows that are not witnesses.
     let is_witness =
         |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
-    while text.lines().count() > MAX_LINES
+    while text.lines().count() > max_lines
         && let Some(first) = selected.iter().copied().find(|index| !is_witness(index))
     {
         selected.remove(&first);

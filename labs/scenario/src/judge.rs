@@ -3,7 +3,7 @@
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{seconds, section, with_citation};
-use crate::thread_errors;
+use crate::{stranded, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness};
@@ -20,6 +20,8 @@ pub(crate) struct Failure {
     pub(crate) rule: Option<&'static str>,
     /// Whether this bug can cause servers to lose or corrupt acknowledged data.
     pub(crate) loses_data: bool,
+    /// The rows with the failing server's fields.
+    pub(crate) fields: Option<String>,
 }
 
 /// The events that a report shows.
@@ -31,13 +33,15 @@ pub(crate) enum Focus {
     /// The last role changes, log changes and client requests. The witnesses show only the final
     /// state.
     LastChanges(Vec<Witness>),
+    /// Only the witnesses: the way of a request that has no answer.
+    Request(Vec<Witness>),
     /// The last events of one node, or of all nodes.
     LastEvents(Option<Node>),
 }
 
 impl Failure {
     fn new(kind: CauseKind, lines: Vec<(&'static str, String)>, focus: Focus) -> Failure {
-        Failure { kind, lines, focus, rule: None, loses_data: false }
+        Failure { kind, lines, focus, rule: None, loses_data: false, fields: None }
     }
 
     /// Returns the sentence that says what happened.
@@ -48,7 +52,9 @@ impl Failure {
     /// Returns the records that show the failure, if it is of a kind that has any.
     pub(crate) fn witnesses(&self) -> Option<&[Witness]> {
         match &self.focus {
-            Focus::Witnesses(witnesses) | Focus::LastChanges(witnesses) => Some(witnesses),
+            Focus::Witnesses(witnesses)
+            | Focus::LastChanges(witnesses)
+            | Focus::Request(witnesses) => Some(witnesses),
             Focus::Nothing | Focus::LastEvents(_) => None,
         }
     }
@@ -82,7 +88,7 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
         );
     match from_unanswered_request(run) {
         Some(cause) if !has_own_cause => Some(Failure { loses_data: failure.loses_data, ..cause }),
-        _ => Some(failure),
+        _ => Some(stranded::explain(&run.records, failure)),
     }
 }
 
@@ -181,8 +187,7 @@ fn from_abort(abort: &Abort) -> Failure {
             failure(CauseKind::Livelock, "endless", message, expected, Focus::LastEvents(None))
         }
         Abort::TimeUp(message) => {
-            let expected = "Every request should either get a response or time out. The events \
-                            show which request did neither.";
+            let expected = "Every request should either get a response or time out.";
             // The last events would only be heartbeats.
             failure(
                 CauseKind::TimeUp,

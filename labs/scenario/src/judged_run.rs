@@ -2,13 +2,14 @@
 
 use crate::failure_key;
 use crate::guard::GuardError;
+use crate::inspection::Inspection;
 use crate::judge::{self, Failure};
 use crate::last_result::SEEDS;
 use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
 use crate::report::{self, FailedRun};
 use crate::run::run;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{rerun, thread_plan, trace_file};
+use crate::{field_changes, rerun, thread_plan, trace_file};
 use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};
@@ -124,12 +125,17 @@ pub(crate) fn run_and_judge(
         judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure))
     {
         // Stuck code would get stuck again, and every stuck run costs a thread.
-        let is_stuck = failure.kind == CauseKind::Stuck;
-        let difference = if is_stuck { None } else { rerun::find_difference(scenario, seed, &run) };
+        if failure.kind == CauseKind::Stuck {
+            return failed_run(scenario, seed, traces, run, &failure, None);
+        }
+        let inspection = Inspection::for_failure(&run, &failure);
+        let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
+        let step = inspection.and_then(Inspection::finish).filter(|_| difference.is_none());
+        let failure = Failure { fields: step.as_ref().map(field_changes::render), ..failure };
         return failed_run(scenario, seed, traces, run, &failure, difference);
     }
     if repeat == RepeatPolicy::All
-        && let Some(difference) = rerun::find_difference(scenario, seed, &run)
+        && let Some(difference) = rerun::find_difference(scenario, seed, &run, None)
     {
         return failed_run(
             scenario,

@@ -1,9 +1,9 @@
 //! The report that students read when a run fails: one screen of plain text.
 //!
 //! The order is fixed: the purpose of the scenario, what happened and what should have happened,
-//! the violated rule, the few events that prove it, the state of every server at that time, and the
-//! commands to reproduce and inspect the run. What happened comes before the rule, because students
-//! learn about servers and messages before they learn the rules.
+//! the violated rule, the few events that prove it, the failing server's fields, the state of every
+//! server at that time, and the commands to reproduce and inspect the run. What happened comes
+//! before the rule, because students learn about servers and messages before they learn the rules.
 
 use crate::guard::GuardError;
 use crate::judge::Failure;
@@ -32,6 +32,10 @@ pub(crate) struct FailedRun<'a> {
 pub(crate) static SUPPORTS_STEP: AtomicBool = AtomicBool::new(false);
 /// Reports suggest shrinking runs with more events than this.
 const MIN_EVENTS_TO_SHRINK: usize = 1_000;
+/// The height of a screen.
+const MAX_LINES: usize = 45;
+/// The number of lines that the table of events keeps next to a server's fields.
+const MIN_TABLE_LINES: usize = 10;
 /// Maximum width of a report.
 const WIDTH: usize = 80;
 /// Width of the label column.
@@ -39,8 +43,26 @@ const LABEL_WIDTH: usize = 14;
 /// Indentation of the events.
 const INDENT: &str = "  ";
 
-/// Renders the report.
+/// Renders the report. The table of events gives up some rows for the server's fields, which are
+/// left out if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
+    if let Some(fields) = &failure.fields {
+        for table_lines in (MIN_TABLE_LINES..=event_table::MAX_LINES).rev().step_by(2) {
+            let report = render_with(failed, failure, table_lines, fields);
+            if report.lines().count() <= MAX_LINES {
+                return report;
+            }
+        }
+    }
+    render_with(failed, failure, event_table::MAX_LINES, "")
+}
+
+fn render_with(
+    failed: &FailedRun<'_>,
+    failure: &Failure,
+    table_lines: usize,
+    fields: &str,
+) -> String {
     let FailedRun { scenario, seed, run, difference, command, trace } = failed;
     let verdict = match difference {
         Some(_) if failure.kind == CauseKind::NotReproducible => ", is not reproducible here",
@@ -55,7 +77,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     }
     let width = WIDTH - INDENT.len();
     let events = event_table::render_shard_history(run, failure, width)
-        .unwrap_or_else(|| event_table::render(run, &failure.focus, width));
+        .unwrap_or_else(|| event_table::render(run, &failure.focus, width, table_lines));
     if !events.is_empty() {
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
@@ -74,6 +96,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         );
         append_row(&mut out, "printed", &text);
     }
+    out.push_str(fields);
     for (index, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
         append_unwrapped_row(&mut out, if index == 0 { "state" } else { "" }, state);
     }
@@ -213,6 +236,13 @@ pub(crate) fn append_row(out: &mut String, label: &str, text: &str) {
     let options = options.word_splitter(textwrap::WordSplitter::NoHyphenation);
     out.push_str(&textwrap::fill(text, options));
     out.push('\n');
+}
+
+/// Appends a row without a label, and with `*` in front of its text.
+pub(crate) fn append_marked_row(out: &mut String, text: &str) {
+    let start = out.len() + LABEL_WIDTH - 2;
+    append_row(out, "", text);
+    out.replace_range(start..=start, "*");
 }
 
 pub(crate) fn append_unwrapped_row(out: &mut String, label: &str, text: &str) {

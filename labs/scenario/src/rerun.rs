@@ -5,8 +5,9 @@
 //! not reproducible.
 
 use crate::guard::GuardError;
+use crate::inspection::Inspection;
 use crate::output;
-use crate::run::run;
+use crate::run::run_inspected;
 use crate::scenario::{Run, Scenario};
 use crate::text::seconds;
 use tracecheck_schema::{Event, Node, Record};
@@ -19,11 +20,16 @@ pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is 
     server's state inside the server.";
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
-pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
+pub(crate) fn find_difference(
+    scenario: &Scenario,
+    seed: u64,
+    first: &Run,
+    inspection: Option<&Inspection>,
+) -> Option<String> {
     let describe_unfinished =
         |message| format!("The second run with this seed did not finish: {message}");
     output::set_repeating(true);
-    let second = run(scenario, seed);
+    let second = run_inspected(scenario, seed, inspection);
     output::set_repeating(false);
     let second = match second {
         Ok(second) => second,

@@ -1,6 +1,7 @@
 //! Runs a scenario once, using the calling thread's plan.
 
 use crate::guard::{self, GuardError};
+use crate::inspection::Inspection;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::{output, thread_plan, world};
 use labrpc_interpose::Stuck;
@@ -12,14 +13,23 @@ static RUN_LOCK: RwLock<()> = RwLock::new(());
 /// Runs the scenario once. If the run hits a real-time limit, it is retried alone, since concurrent
 /// runs could have held a lock or kept the machine busy.
 pub(crate) fn run(scenario: &Scenario, seed: u64) -> Result<Run, GuardError> {
+    run_inspected(scenario, seed, None)
+}
+
+/// Like [`run`], and lets `inspection` read the fields of a server.
+pub(crate) fn run_inspected(
+    scenario: &Scenario,
+    seed: u64,
+    inspection: Option<&Inspection>,
+) -> Result<Run, GuardError> {
     let read_guard = RUN_LOCK.read().unwrap_or_else(PoisonError::into_inner);
-    let first = attempt(scenario, seed, false);
+    let first = attempt(scenario, seed, false, inspection.cloned());
     drop(read_guard);
     if !hit_real_time_limit(&first) {
         return first;
     }
     let _exclusive = RUN_LOCK.write().unwrap_or_else(PoisonError::into_inner);
-    attempt(scenario, seed, true)
+    attempt(scenario, seed, true, inspection.cloned())
 }
 
 fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
@@ -32,7 +42,12 @@ fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
     }
 }
 
-fn attempt(scenario: &Scenario, seed: u64, full_limits: bool) -> Result<Run, GuardError> {
+fn attempt(
+    scenario: &Scenario,
+    seed: u64,
+    full_limits: bool,
+    inspection: Option<Inspection>,
+) -> Result<Run, GuardError> {
     let plan = thread_plan::current();
     let is_repeating = output::is_repeating();
     let run = scenario.run;
@@ -42,6 +57,9 @@ fn attempt(scenario: &Scenario, seed: u64, full_limits: bool) -> Result<Run, Gua
         world::CURRENT_SCENARIO.set(Some(name));
         thread_plan::set(plan);
         output::set_repeating(is_repeating);
+        if let Some(inspection) = inspection {
+            inspection.start();
+        }
         run(seed)
     })
 }

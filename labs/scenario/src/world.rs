@@ -1,7 +1,7 @@
 //! A simulated world observed by a judge. Most scenarios run in one.
 
 use crate::scenario::{Ending, Expectation, Run};
-use crate::{guard, output, process, thread_plan, watchdog};
+use crate::{guard, inspection, output, process, thread_plan, watchdog};
 use labrpc_sim::{Link, Options, Outcome, Sim};
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -78,6 +78,7 @@ fn judged_boxed(
     let shared_header = header.clone();
     sim.watch(move |record: &Record| {
         on_record(record);
+        inspection::observe(record);
         if let Event::Printed { by, line } = &record.event {
             output::show(&shared_header, record.t_ns, *by, line);
         }

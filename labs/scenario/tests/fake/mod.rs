@@ -1,7 +1,7 @@
 //! A test suite with hand-written traces: one scenario for each way a run can end.
 
 mod examples;
-mod trace;
+pub(crate) mod trace;
 
 use labrpc::NotImplemented;
 use scenario::{Abort, Ending, Run, Scenario, unmet};
@@ -50,7 +50,7 @@ pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
     shrinkable_list
 }
 
-fn scenario(name: &'static str, run: fn(u64) -> Run) -> Scenario {
+pub(crate) fn scenario(name: &'static str, run: fn(u64) -> Run) -> Scenario {
     Scenario {
         name,
         part: &name[..5],

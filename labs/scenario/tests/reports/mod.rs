@@ -1,11 +1,19 @@
 //! The exact text of the reports for students.
 
-use crate::{assert_contains, run_fake_suite, temp_dir, text};
+pub(crate) mod suite;
+
+use crate::{assert_contains, reported_runs, run_fake_suite, temp_dir, text};
+use scenario::Abort;
+use std::hint::black_box;
+use std::time::Duration;
 
 tests! {
     violation_report_is_complete,
     stub_report_is_one_line,
     a_panic_shows_the_last_events_of_its_server,
+    a_panic_in_a_library_names_its_caller,
+    the_failing_step_shows_its_fields,
+    a_request_without_an_answer_shows_what_stranded_it,
     an_expectation_shows_its_witness,
     kit_panics_are_reported_as_kit_bugs,
     irreproducible_runs_show_the_difference,
@@ -82,6 +90,55 @@ fn a_panic_shows_the_last_events_of_its_server() {
     let expected = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 \
                     location raft/src/core/election.rs:88 ";
     assert!(join_lines(&report).contains(expected) && report.contains("votes for s1"), "{report}");
+}
+
+fn a_panic_in_a_library_names_its_caller() {
+    let calls: [(u32, fn()); 2] = [
+        (line!(), || _ = black_box(Duration::ZERO) - Duration::from_secs(1)),
+        (line!(), || _ = black_box(2_u32).pow(40)),
+    ];
+    for (line, call) in calls {
+        let Err(Abort::Panic { place, .. }) = scenario::run_standalone(call) else {
+            panic!("line {line} should panic");
+        };
+        assert_eq!(place, format!("{}:{line}", file!()));
+    }
+}
+
+/// Returns the reports of a scenario in [`suite`] for the seeds 0 and 1.
+fn both_reports(scenario: &str) -> [String; 2] {
+    ["0", "1"].map(|seed| {
+        let arguments = ["--raftlab", "run", "--names", scenario, "--seed", seed];
+        let output = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "reports")], temp_dir().path());
+        reported_runs(&output).remove(0).report.unwrap_or_default()
+    })
+}
+
+fn the_failing_step_shows_its_fields() {
+    let [witnessed, panicked] = both_reports("lab2a_01_fields");
+    let expected = r#"
+  fields      s1's step at 0.003 s; * marks what it changed
+              input: 3
+            * votes: {s1, s2} → {s1, s2, s3}
+            * next: {s2: 1, s3: 2 → 3}
+              name: "a, {b", log: [20 items]
+  state  "#;
+    assert_contains(&witnessed, expected);
+    let expected = "fields s1 before the step that panicked input: 3 votes: {s1, s2}, name:";
+    assert_contains(&join_lines(&panicked), expected);
+}
+
+fn a_request_without_an_answer_shows_what_stranded_it() {
+    for report in both_reports("lab3a_01_stranded") {
+        for part in [
+            "c1/7 (`put k = \"v\"`) was invoked at 0.390 s. It reached s2 at 0.420 s, which has not",
+            "^ forwarded to s1",
+            "^ s1 is no longer",
+            "^ knows that s3 is",
+        ] {
+            assert_contains(&join_lines(&report), part);
+        }
+    }
 }
 
 fn an_expectation_shows_its_witness() {

@@ -1,0 +1,138 @@
+//! Describes a client's request that has no answer, and what has happened to it.
+//!
+//! The events that strand a request are often long before the end of the run, so the last events
+//! would not show them.
+
+use crate::judge::{Failure, Focus};
+use crate::line::CauseKind;
+use crate::text::seconds;
+use tracecheck::{Witness, escape_control};
+use tracecheck_schema::{Event, KvKind, Node, Op, Record, Server};
+
+/// Maximum length of the operation's description.
+const MAX_CALL_CHARS: usize = 50;
+/// Maximum number of events after the request's arrival.
+const MAX_EVENTS: usize = 4;
+
+/// If the failure is about a request without an answer, adds the request and its events.
+pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
+    let Some((op, arrival)) = find_request(records, &failure) else { return failure };
+    let invocation = records.iter().find_map(|record| match &record.event {
+        Event::Invoke { op: invoked, call } if *invoked == op => Some((record, call.to_string())),
+        _ => None,
+    });
+    let Some((invoked, call)) = invocation else { return failure };
+    let ellipsis = if call.chars().count() > MAX_CALL_CHARS { "…" } else { "" };
+    let call = escape_control(&call.chars().take(MAX_CALL_CHARS).collect::<String>()) + ellipsis;
+    let mut text = format!("{op} (`{call}`) was invoked at {}.", seconds(invoked.t_ns));
+
+    if let Some(arrival) = arrival {
+        let Record { at, t_ns, .. } = records[arrival];
+        text += &format!(" It reached {} at {}, which has not answered.", at.node, seconds(t_ns));
+        let mut witnesses = vec![
+            Witness { at: invoked.at, note: String::new() },
+            Witness { at, note: "not answered".to_owned() },
+        ];
+        witnesses.extend(later_events(records, arrival, op));
+        failure.focus = Focus::Request(witnesses);
+    } else {
+        text += " Its client has not returned, and no server owes it an answer.";
+    }
+    failure.lines.push(("request", text));
+    failure
+}
+
+/// Returns the operation, and the position of its arrival at a server that has not answered it.
+fn find_request(records: &[Record], failure: &Failure) -> Option<(Op, Option<usize>)> {
+    match (failure.kind, failure.witnesses()) {
+        (CauseKind::Expectation, Some([witness])) => {
+            let arrival = records.iter().rposition(|record| record.at == witness.at)?;
+            let op = arriving_op(&records[arrival])?;
+            is_unanswered(records, arrival, op).then_some((op, Some(arrival)))
+        }
+        (CauseKind::TimeUp | CauseKind::Deadlock, _) => {
+            let op = oldest_pending_op(records)?;
+            let mut positions = (0..records.len()).rev();
+            let is_open = |index: &usize| {
+                arriving_op(&records[*index]) == Some(op) && is_unanswered(records, *index, op)
+            };
+            Some((op, positions.find(is_open)))
+        }
+        _ => None,
+    }
+}
+
+fn oldest_pending_op(records: &[Record]) -> Option<Op> {
+    let mut pending: Vec<Op> = Vec::new();
+    for record in records {
+        match record.event {
+            Event::Invoke { op, .. } => {
+                pending.retain(|other| other.client_id != op.client_id);
+                pending.push(op);
+            }
+            Event::Return { op, .. } => pending.retain(|other| *other != op),
+            _ => {}
+        }
+    }
+    pending.first().copied()
+}
+
+fn arriving_op(record: &Record) -> Option<Op> {
+    match record.event {
+        Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => Some(op),
+        _ => None,
+    }
+}
+
+fn is_unanswered(records: &[Record], arrival: usize, op: Op) -> bool {
+    let server = records[arrival].at.node;
+    !records[arrival..].iter().any(|record| match record.event {
+        Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op: answered, .. } => {
+            answered == op && record.at.node == server
+        }
+        _ => false,
+    })
+}
+
+/// Returns the first events of each kind that concern the request after its arrival.
+fn later_events(records: &[Record], arrival: usize, op: Op) -> Vec<Witness> {
+    let holder = records[arrival].at.node;
+    let mut earlier = records[..arrival].iter().rev().filter(|record| record.at.node == holder);
+    let old_leader = earlier.find_map(|record| record.state).and_then(|state| state.leader_id);
+    let mut forwarded_to: Option<Server> = None;
+
+    let mut witnesses: Vec<Witness> = Vec::new();
+    for record in &records[arrival + 1..] {
+        let is_involved = |server| Node::from(server) == holder || Some(server) == forwarded_to;
+        let is_own = record.at.node == holder;
+        let new_leader = record.state.and_then(|state| state.leader_id);
+        let note = match record.event {
+            Event::PutFwd { op: other, to } | Event::GetFwd { op: other, to }
+                if is_own && other == op =>
+            {
+                forwarded_to = Some(to);
+                format!("forwarded to {to}")
+            }
+            Event::Executed { op: other, .. } if is_own && other == op => "executed".to_owned(),
+            Event::CoordStepDown { server_id, .. } if is_involved(server_id) => {
+                format!("{server_id} is no longer the coordinator")
+            }
+            Event::Crash { server_id } | Event::Pause { server_id } if is_involved(server_id) => {
+                format!("{server_id} stops")
+            }
+            Event::Cut { from, to } if is_involved(from) && is_involved(to) => {
+                "the link is cut".to_owned()
+            }
+            _ => match new_leader {
+                Some(leader) if is_own && new_leader != old_leader => {
+                    format!("knows that {leader} is the coordinator")
+                }
+                _ => continue,
+            },
+        };
+        if witnesses.len() < MAX_EVENTS && witnesses.iter().all(|witness| witness.note != note) {
+            witnesses.push(Witness { at: record.at, note });
+        }
+    }
+    witnesses
+}

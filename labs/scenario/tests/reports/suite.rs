@@ -1,0 +1,104 @@
+//! Scenarios whose reports show a server's fields, or a request without an answer.
+
+use crate::fake::trace::{Trace, follower, header, leader};
+use crate::fake::{S1, S2, S3};
+use labrpc_sim::{Link, Options};
+use scenario::{Abort, Ending, Run, Scenario, Setting, unmet};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tracecheck::Witness;
+use tracecheck_schema::{Event, KvCall, KvKind, Node, Op, Record, Server, Stamp, Timer};
+
+pub(crate) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, run| Scenario { rules: &[], ..crate::fake::scenario(name, run) };
+    vec![scenario("lab2a_01_fields", steps), scenario("lab3a_01_stranded", stranded)]
+}
+
+#[derive(Debug, Default)]
+struct Core {
+    #[allow(dead_code, reason = "only its `Debug` output is used")]
+    setting: u8,
+    votes: BTreeSet<Server>,
+    name: String,
+    log: Vec<u8>,
+    next: BTreeMap<Server, u64>,
+}
+
+impl Core {
+    fn step(&mut self, number: u8, panics: bool) {
+        labrpc::inspect(Some(&number), self);
+        self.name = "a, {b".to_owned();
+        self.log = vec![0; 20];
+        self.votes.insert(Server(number));
+        self.next = [(S2, 1), (S3, number.into())].into();
+        assert!(!panics, "no quorum");
+        labrpc::inspect(None, self);
+    }
+}
+
+/// s1 takes four steps. With seed 0, the third is a witness; with seed 1, it panics.
+fn steps(seed: u64) -> Run {
+    let header = header("fields", seed);
+    let setting =
+        Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
+    scenario::judged(
+        setting,
+        |_| {},
+        async move |sim| {
+            let recorder = sim.start(S1.into()).recorder().clone();
+            let state = Some(follower(0, None, None));
+            recorder.record(Event::ServerStart { server_id: S1 }, state, None);
+            let mut core = Core::default();
+            let mut stamps = Vec::new();
+            for number in 1..=4 {
+                sim.sleep(Duration::from_millis(1)).await;
+                sim.on_sync(S1.into(), || core.step(number, seed == 1 && number == 3));
+                stamps.push(recorder.record(
+                    Event::TimerFired { timer: Timer::Quorum },
+                    state,
+                    None,
+                ));
+            }
+            let witness = Witness { at: stamps[2], note: "here".to_owned() };
+            Err(unmet("§5.2", "s1 counted three votes.", "It should not.", vec![witness]))
+        },
+    )
+}
+
+/// s2 forwards a put to s1, which is deposed. With seed 0, a test notices that; with seed 1, the
+/// run times out.
+fn stranded(seed: u64) -> Run {
+    let op = Op { client_id: 1, op_id: 7 };
+    let client = Node::Client(1);
+    let mut trace = Trace::elected(seed);
+    let call = Box::new(KvCall::Put { key: "k".into(), value: "v".into() });
+    let event = Event::Invoke { op, call };
+    let at = Stamp { node: client, inc: 1, seq: 1 };
+    trace.records.push(Record {
+        at,
+        t_ns: 390_000_000,
+        event,
+        state: None,
+        cause: None,
+        clock: None,
+    });
+
+    let state = follower(1, Some(S1), Some(S1));
+    let request = Event::KvRecv { kind: KvKind::Request, from: client, op };
+    trace.push(S2, Event::TimerFired { timer: Timer::Quorum }, state, None);
+    let at = trace.push(S2, request, state, None);
+    trace.push(S2, Event::PutFwd { op, to: S1 }, state, None);
+    trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, follower(2, None, None), None);
+    for _ in 0..30 {
+        trace.push(S3, Event::CoordElected { server_id: S3, term: 2 }, leader(2, S3), None);
+        trace.push(S2, Event::ServerJoined { server_id: S2 }, follower(2, None, Some(S3)), None);
+    }
+
+    let witnesses = vec![Witness { at, note: "arrives".to_owned() }];
+    let ending = match seed {
+        0 => Ending::Expectation(unmet("§8", "s2 keeps it waiting.", "It should not.", witnesses)),
+        _ => Ending::Aborted(Abort::TimeUp("The test did not finish.".to_owned())),
+    };
+    // The judge would reject this abridged trace.
+    Run { records: trace.records, ..Run::from_records(header("stranded", seed), vec![], ending) }
+}
