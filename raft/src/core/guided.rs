@@ -30,6 +30,7 @@ mod snapshot;
 
 mod batching;
 mod omitted_steps;
+mod own_state;
 mod settle;
 
 use membership::{Changing, Transfer};
@@ -37,23 +38,6 @@ use read::Reads;
 use replication::Progress;
 use snapshot::Incoming;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Finds the type of `Core::own`. Solutions written for released kits do not define `OwnState`. A
-/// name that is imported into a block hides the one outside it, and a glob import may find nothing.
-trait HasOwnState {
-    type OwnState;
-}
-
-#[allow(dead_code, reason = "used only if `election.rs` has no such type")]
-type OwnState = ();
-
-const _: () = {
-    #[allow(unused_imports, reason = "`election.rs` may have nothing to import")]
-    use election::*;
-    impl HasOwnState for Core {
-        type OwnState = OwnState;
-    }
-};
 
 /// One Raft server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -110,7 +94,7 @@ pub struct Core {
     held: Vec<(u64, Vec<u8>)>,
     /// Your own fields: `OwnState` at the end of `election.rs`. The kit never touches them.
     #[allow(dead_code, reason = "for students")]
-    own: <Core as HasOwnState>::OwnState,
+    own: own_state::Own,
 }
 
 impl Core {
