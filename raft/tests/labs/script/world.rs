@@ -4,7 +4,7 @@ use super::message::{Message, Topic};
 use super::moment::Moment;
 use super::real::RealServer;
 use super::scripted_server::{ScriptedServer, request};
-use super::step::{Script, Selector, Step};
+use super::step::{Expected, Script, Selector, Step};
 use super::traffic::MAX_DELIVERIES;
 use super::words::{role_name, timer_word};
 use crate::harness::simulate_without_servers;
@@ -201,84 +201,35 @@ impl World {
         match step {
             Step::Timeout(server, timer) => self.timeout(*server, *timer)?,
             Step::Deliver(link) => {
-                let packet = self.find(text, link)?;
-                let packet = self.packets.remove(packet);
+                let packet = self.take(text, link)?;
                 self.deliver(packet);
             }
-            Step::Repeat(link) => {
-                let packet = self.find(text, link)?;
-                self.deliver(self.packets[packet].clone());
-            }
-            Step::Drop(link) => {
-                let packet = self.find(text, link)?;
-                self.packets.remove(packet);
-            }
-            Step::Fail(link) => {
-                let packet = self.find(text, link)?;
-                self.fail(packet);
-            }
+            Step::Repeat(link) => self.deliver(self.packets[self.find(text, link)?].clone()),
+            Step::Drop(link) => drop(self.take(text, link)?),
+            Step::Fail(link) => self.fail(self.find(text, link)?),
             Step::FailAll(link) => self.fail_all(link),
             Step::TimeOut(link) => self.time_out(link)?,
             Step::Cut(links) => self.set_cut(*links, true),
             Step::Heal(links) => self.set_cut(*links, false),
             Step::DeliverAll(link) => self.deliver_all(link),
             Step::DropAll(link) => self.packets.retain(|packet| !packet.matches(link)),
-            Step::Settle(servers) => {
-                for _ in 0..MAX_DELIVERIES {
-                    self.settle(servers)?;
-                    if !self.sync_automatically().await {
-                        break;
-                    }
-                }
-            }
+            Step::Settle(servers) => self.settle_with_syncs(servers).await?,
             Step::Elect(candidate, others) => self.elect(*candidate, others).await?,
             Step::Change(leader, members) => self.change(*leader, members)?,
             Step::Transfer(leader, to) => {
                 self.send_admin_request(*leader, Input::Transfer { id: 0, to: Some(*to) })?
             }
             Step::Exchange { between, until, reason } => {
-                let mut result = self.exchange(*between, until.as_ref(), reason);
-                for _ in 0..MAX_DELIVERIES {
-                    if until.is_some() && result.is_ok() || !self.sync_automatically().await {
-                        break;
-                    }
-                    result = self.exchange(*between, until.as_ref(), reason);
-                }
-                result?
+                self.exchange_with_syncs(*between, until.as_ref(), reason).await?
             }
-            Step::Propose(server, command) => {
-                self.require_running(*server)?;
-                let command = command.clone().into_bytes();
-                if let Some(real) = self.real.get_mut(server) {
-                    real.proposal_answer = None;
-                }
-                self.step(*server, Input::Propose { id: 0, command }, None);
-            }
+            Step::Propose(server, command) => self.propose(*server, command)?,
             Step::Snapshot(server, index, data) => {
                 let data = data.clone().into_bytes();
                 self.step(*server, Input::Snapshot { index: *index, data }, None);
             }
-            Step::Sync(server, writes) => {
-                if let Some(real) = self.real.get_mut(server) {
-                    real.sync(*writes, &mut self.packets).await;
-                }
-            }
-            Step::Crash(server, keep) => {
-                if let Some(real) = self.real.remove(server) {
-                    if self.config.durability == Durability::Assumed {
-                        let state = real.core.state();
-                        let log = real.core.log().clone();
-                        let hard = Hard { term: state.term, vote: state.voted_for };
-                        self.disks.insert(*server, Saved { hard, log, snap: None });
-                    }
-                    real.crash(*keep);
-                }
-            }
-            Step::Restart(server) if !self.real.contains_key(server) => {
-                let disk = self.disks.remove(server);
-                self.start(*server, disk).await;
-            }
-            Step::Restart(_) => {}
+            Step::Sync(server, writes) => self.sync(*server, *writes).await,
+            Step::Crash(server, keep) => self.crash(*server, *keep),
+            Step::Restart(server) => self.restart(*server).await,
             Step::Given(server, input) => self.step(*server, (**input).clone(), None),
             Step::Joined(notified, server) => {
                 self.step(*notified, Input::Joined { server: *server }, None)
@@ -300,6 +251,73 @@ impl World {
         self.sync_automatically().await;
         self.drop_on_cut_links();
         Ok(())
+    }
+
+    /// Removes the message that a line selects from the network.
+    fn take(&mut self, text: &str, link: &Selector) -> Result<Packet, Expectation> {
+        let position = self.find(text, link)?;
+        Ok(self.packets.remove(position))
+    }
+
+    /// Like `settle`, but also delivers the messages that an automatic sync releases.
+    async fn settle_with_syncs(&mut self, servers: &[Server]) -> ScenarioResult {
+        for _ in 0..MAX_DELIVERIES {
+            self.settle(servers)?;
+            if !self.sync_automatically().await {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like `exchange`, but also delivers the messages that an automatic sync releases.
+    async fn exchange_with_syncs(
+        &mut self,
+        between: (Server, Server),
+        until: Option<&(Server, Expected)>,
+        reason: &str,
+    ) -> ScenarioResult {
+        let mut result = self.exchange(between, until, reason);
+        for _ in 0..MAX_DELIVERIES {
+            if until.is_some() && result.is_ok() || !self.sync_automatically().await {
+                break;
+            }
+            result = self.exchange(between, until, reason);
+        }
+        result
+    }
+
+    fn propose(&mut self, server: Server, command: &str) -> ScenarioResult {
+        self.require_running(server)?;
+        if let Some(real) = self.real.get_mut(&server) {
+            real.proposal_answer = None;
+        }
+        self.step(server, Input::Propose { id: 0, command: command.into() }, None);
+        Ok(())
+    }
+
+    async fn sync(&mut self, server: Server, writes: Option<usize>) {
+        if let Some(real) = self.real.get_mut(&server) {
+            real.sync(writes, &mut self.packets).await;
+        }
+    }
+
+    fn crash(&mut self, server: Server, keep: Option<usize>) {
+        let Some(real) = self.real.remove(&server) else { return };
+        if self.config.durability == Durability::Assumed {
+            let state = real.core.state();
+            let log = real.core.log().clone();
+            let hard = Hard { term: state.term, vote: state.voted_for };
+            self.disks.insert(server, Saved { hard, log, snap: None });
+        }
+        real.crash(keep);
+    }
+
+    async fn restart(&mut self, server: Server) {
+        if !self.real.contains_key(&server) {
+            let disk = self.disks.remove(&server);
+            self.start(server, disk).await;
+        }
     }
 
     pub(super) fn step(&mut self, server: Server, input: Input, cause: Option<Stamp>) {
