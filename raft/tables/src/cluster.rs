@@ -3,6 +3,7 @@
 //! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster without a trace can be forked,
 //! so rows share the steps that they have in common.
 
+use crate::endless::LastExchange;
 use crate::service::Service;
 use crate::set::{Members, Set, position};
 use crate::trace::Trace;
@@ -15,7 +16,7 @@ use raft::isolated_core::AnyCore;
 use raft::observe::{sent, synced};
 use raft::release::Release;
 use raft::{sanity, storage};
-use scenario::{ScenarioResult, unmet};
+use scenario::{Expectation, ScenarioResult, unmet};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -121,6 +122,8 @@ pub(crate) struct World {
     /// The calls that will be reported as failed, and when.
     lost_calls: VecDeque<(Ms, Packet)>,
     burst: Burst,
+    /// The last reply of a long burst.
+    last_reply: Option<Box<Packet>>,
 }
 
 /// The messages since the last timer or request.
@@ -302,7 +305,7 @@ impl Cluster {
 
     /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
     /// `false` if there was none.
-    pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, scenario::Expectation> {
+    pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, Expectation> {
         let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, None));
         for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
             for (timer, at) in TIMERS.into_iter().zip(node.timers) {
@@ -365,24 +368,35 @@ impl Cluster {
             self.lose(packet);
             return Ok(());
         }
-        let Packet { from, to, req, rep, stamp } = packet;
-        self.world.burst.add(&req);
-        if self.world.burst.count > MAX_MESSAGES {
-            return Err(unmet(
-                "§5.3",
-                format!(
-                    "{from} and {to} were still exchanging messages after {MAX_MESSAGES} messages \
-                     without a timer or a request."
-                ),
-                "A server should not send a message again just because it got a reply.",
-                self.witnesses(Set::of([from, to])),
-            ));
+        self.world.burst.add(&packet.req);
+        // Only the end of an endless exchange is worth copying.
+        if self.world.burst.count > MAX_MESSAGES / 2 && packet.rep.is_some() {
+            self.world.last_reply = Some(Box::new(packet.clone()));
         }
+        if self.world.burst.count > MAX_MESSAGES {
+            return Err(self.endless_exchange(&packet));
+        }
+        let Packet { from, to, req, rep, stamp } = packet;
         let input = match rep {
             None => Input::Request { from, call: self.world.last_id, req },
             Some(_) => Input::Reply { from, req, rep, late },
         };
         self.step(to, input, stamp)
+    }
+
+    fn endless_exchange(&self, packet: &Packet) -> Expectation {
+        let Packet { from, to, req, rep, .. } = self.world.last_reply.as_deref().unwrap_or(packet);
+        let message = format!(
+            "{to} and {from} were still exchanging messages after {MAX_MESSAGES} messages without \
+             a timer or a request."
+        );
+        let Some(rep) = rep else {
+            let witnesses = self.witnesses(Set::of([*from, *to]));
+            return unmet("§5.3", message, "The exchange should end.", witnesses);
+        };
+        let last = LastExchange::new(*to, *from, req, rep, Some(self.core(*from).log()));
+        let witnesses = self.witnesses(Set::of([last.suspect]));
+        unmet("§5.3", format!("{message} {}", last.description), last.expected, witnesses)
     }
 
     fn step(&mut self, me: Server, input: Input, cause: Option<Stamp>) -> ScenarioResult {
@@ -428,7 +442,7 @@ impl Cluster {
 
     /// Completes a slow disk's oldest sync. If there is none, returns `false` and makes the disk
     /// fast again.
-    pub(crate) fn complete_sync(&mut self, me: Server) -> Result<bool, scenario::Expectation> {
+    pub(crate) fn complete_sync(&mut self, me: Server) -> Result<bool, Expectation> {
         let syncs = &mut self.world.nodes[position(me)].syncs;
         let Some(sync) = syncs.as_mut().and_then(VecDeque::pop_front) else {
             *syncs = None;

@@ -13,6 +13,7 @@
 
 mod actions;
 mod cluster;
+mod endless;
 mod exchanges;
 mod extremes;
 mod goals;
@@ -30,6 +31,7 @@ mod set;
 mod slowness;
 mod trace;
 
+pub use endless::LastExchange;
 pub use search::answer;
 
 use cluster::{Cluster, Past};

@@ -7,8 +7,12 @@ use crate::script::{Script, play};
 use crate::setup::Setup;
 use anyhow::ensure;
 use labrpc::schema::{Kind, KitEvent};
-use raft::core::{Core, Input, Req, Saved, Server, TimeoutArgs};
+use raft::core::{
+    AppendArgs, AppendReply, Core, Entry, Input, InstallArgs, InstallReply, Log, Rep, Req, Saved,
+    Server, TimeoutArgs,
+};
 use raft::observe::{Observer, Step};
+use raft_tables::LastExchange;
 use scenario::Ending;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,7 +31,36 @@ pub(super) const TESTS: &[(&str, Test)] = &[
     ("an_unanswered_request_is_recorded", an_unanswered_request_is_recorded),
     ("elect_and_settle_work_with_a_disk", elect_and_settle_work_with_a_disk),
     ("a_failing_script_names_its_line", a_failing_script_names_its_line),
+    ("an_endless_exchange_blames_the_right_server", an_endless_exchange_blames_the_right_server),
 ];
+
+fn an_endless_exchange_blames_the_right_server() -> anyhow::Result<()> {
+    let (leader, follower) = (Server(1), Server(2));
+    let chunk = |offset, received, installed| {
+        let data = vec![0; 3];
+        let args =
+            InstallArgs { term: 2, leader, last_index: 9, last_term: 1, offset, data, done: false };
+        (Req::Install(args), Rep::Install(InstallReply { term: 2, received, installed }))
+    };
+    let rejection = |prev_term| {
+        let entries = Vec::new();
+        let args =
+            AppendArgs { term: 2, leader, prev_index: 1, prev_term, entries, commit: 0, round: 0 };
+        (Req::Append(args), Rep::Append(AppendReply { term: 2, success: false, conflict: None }))
+    };
+    let log = Log::of(vec![Entry { term: 1, command: None }]);
+    for ((req, rep), suspect, expected) in [
+        (chunk(0, 0, false), follower, "s2 should have stored this chunk"),
+        (chunk(0, 6, false), leader, "s1 may not be continuing at offset 6"),
+        (chunk(3, 0, true), leader, "s1 should continue with the entries after 9"),
+        (rejection(1), follower, "s2 should have accepted it"),
+        (rejection(2), leader, "s1 should back up"),
+    ] {
+        let last = LastExchange::new(leader, follower, &req, &rep, Some(&log));
+        ensure!(last.suspect == suspect && last.expected.contains(expected), "{}", last.expected);
+    }
+    Ok(())
+}
 
 fn elect_and_settle_work_with_a_disk() -> anyhow::Result<()> {
     for steps in [

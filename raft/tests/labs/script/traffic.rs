@@ -5,8 +5,9 @@ use super::message::Message;
 use super::mismatch::Mismatch;
 use super::step::{Expected, Selector};
 use super::world::{Packet, World};
-use raft::core::{AppendReply, Index, Rep, Req, Server};
-use scenario::{Expectation, ScenarioResult, list};
+use raft::core::Server;
+use raft_tables::LastExchange;
+use scenario::{Expectation, ScenarioResult};
 
 /// The maximum number of messages that one script line delivers. A longer exchange is considered
 /// endless.
@@ -62,7 +63,7 @@ impl World {
     }
 
     /// Creates the failure for a server that still does not meet the expectation when no more
-    /// messages are in flight, which means that the other server has not sent what it needs.
+    /// messages are in flight.
     fn stalled_exchange(
         &self,
         server: Server,
@@ -70,9 +71,13 @@ impl World {
         mismatch: Mismatch,
         reason: &str,
     ) -> Expectation {
-        let message =
-            format!("{other} has stopped sending messages to {server}, but {}", mismatch.actual);
-        self.unmet(message, reason, other, "its last event")
+        let message = format!(
+            "{other} and {server} have stopped exchanging messages, but {}",
+            mismatch.actual
+        );
+        // If the test plays the other server, only this one can be at fault.
+        let suspect = if self.real.contains_key(&other) { other } else { server };
+        self.unmet(message, reason, suspect, "its last event")
     }
 
     /// Delivers matching messages, oldest first, until there are none or `is_done` returns true.
@@ -81,7 +86,7 @@ impl World {
         is_match: impl Fn(&Packet) -> bool,
         is_done: impl Fn(&World) -> bool,
     ) -> ScenarioResult {
-        let mut last_rejection = None;
+        let mut last_reply = None;
         for _ in 0..MAX_DELIVERIES {
             let is_arrival = |Packet { to, message, .. }: &Packet| {
                 self.real.contains_key(to)
@@ -91,50 +96,23 @@ impl World {
                 self.packets.iter().position(|packet| is_match(packet) && is_arrival(packet));
             let Some(next) = next.filter(|_| !is_done(self)) else { return Ok(()) };
             let packet = self.packets.remove(next);
-            if let Message::Reply(
-                Req::Append(args),
-                Rep::Append(AppendReply { success: false, .. }),
-            ) = &packet.message
-            {
-                last_rejection = Some((packet.to, packet.from, args.prev_index));
+            if matches!(packet.message, Message::Reply(..)) {
+                last_reply = Some(packet.clone());
             }
             self.deliver(packet);
         }
-        Err(self.endless_exchange(last_rejection))
+        Err(self.endless_exchange(last_reply))
     }
 
-    /// Creates the failure for an endless exchange. `refused` describes the last rejected
-    /// AppendEntries message: its leader, its follower, and the index of the entry before the new
-    /// ones.
-    fn endless_exchange(&self, refused: Option<(Server, Server, Index)>) -> Expectation {
-        if let Some((leader, follower, index)) = refused {
-            let message = format!(
-                "{leader} repeatedly sends {follower} the entries after index {index}, and \
-                 {follower} rejects them each time."
-            );
-            let log = self.real.get(&follower).map(|real| &real.disk.log);
-            let expected = match log.filter(|log| log.base().0 > 0 && log.entries().is_empty()) {
-                Some(log) => format!(
-                    "{follower} has acknowledged only the snapshot up to {}. {leader} should set \
-                     matchIndex to that index, even if it has a newer snapshot, and be able to \
-                     back up to it (Figure 13).",
-                    log.base().0
-                ),
-                None => format!(
-                    "After a rejection, {leader} should back up until it finds an entry that both \
-                     logs contain (§5.3)."
-                ),
-            };
-            return self.unmet(message, &expected, leader, "here");
-        }
+    /// Creates the failure for an endless exchange, which has delivered this reply last.
+    fn endless_exchange(&self, last_reply: Option<Packet>) -> Expectation {
         let real: Vec<Server> = self.real.keys().copied().collect();
-        let message =
-            format!("After {MAX_DELIVERIES} messages, {} are still sending new ones.", list(&real));
-        self.unmet(
-            message,
-            "Servers should stop sending messages once all requests have been answered.",
-            real[0],
-            "here",
-        )
+        let message = format!("After {MAX_DELIVERIES} messages, new ones are still being sent.");
+        let Some(Packet { from, to, message: Message::Reply(req, rep), .. }) = last_reply else {
+            return self.unmet(message, "The exchange should end.", real[0], "here");
+        };
+        let log = self.real.get(&from).map(|real| real.core.log());
+        let last = LastExchange::new(to, from, &req, &rep, log);
+        self.unmet(format!("{message} {}", last.description), &last.expected, last.suspect, "here")
     }
 }
