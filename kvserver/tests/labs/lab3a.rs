@@ -384,8 +384,8 @@ fn speed(seed: u64) -> Run {
         }
         Err(design_violation(
             format!("A thousand operations took an average of {} ms each.", average_us / 1_000),
-            "They should take at most 33 ms. Forward and replicate an operation as soon as it \
-             arrives, not on the next heartbeat.",
+            "They should take at most 33 ms. An operation may be waiting for a pause or a \
+             heartbeat before it is forwarded or replicated.",
         ))
     })
 }

@@ -256,8 +256,8 @@ async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
             servers[0],
             live_bytes(cluster, servers[0])
         ),
-        "A snapshot that was restored or received should count like one that the server took \
-         itself.",
+        "They should keep taking snapshots. One that was restored or received may not count like \
+         one that the server took itself.",
         cluster.witnesses(&servers),
     ))
 }
@@ -465,8 +465,8 @@ fn large_snapshot(seed: u64) -> Run {
                      {target_index} entries that were committed at that time.",
                     commit_of(lagging_server)
                 ),
-                "A snapshot transfer should finish before the next snapshot replaces it. That is \
-                 why the log is allowed to grow to the size of the last snapshot.",
+                "It should have caught up. Each snapshot may be replaced before its transfer ends, \
+                 unless the log is allowed to grow to the size of the last snapshot.",
                 cluster.witnesses(&[lagging_server]),
             ));
         }

@@ -175,7 +175,8 @@ fn catch_up_after(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     let failure = unmet(
         "§5.5",
         format!("{} s after the outage, {lacking} had not caught up.", MAX_WAIT_MS / 1_000),
-        "The leader should keep sending what a server lacks, however often that has failed.",
+        "Every server should catch up. The leader may have stopped sending after many failures, or \
+         a follower may not accept what it sends.",
         cluster.witnesses(lacking | Set::of([S1])),
     );
     Err(cluster.explain_election(servers, failure))

@@ -93,8 +93,8 @@ fn reverse_messages(cluster: &mut Cluster) -> ScenarioResult {
     Err(unmet(
         "§5.3",
         format!("{lacking} had not delivered the command after {MAX_LATENCY_MS} ms."),
-        "The leader should send again what a rejected message carried, including the commit \
-         index, even if an earlier message has been accepted since.",
+        "Every server should have. The leader may not be sending again what a rejected message \
+         carried, including the commit index, once an earlier message has been accepted.",
         cluster.witnesses(lacking | Set::of([S1])),
     ))
 }
@@ -133,8 +133,8 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
     Err(unmet(
         "thesis §6.4",
         format!("s1 had not answered the first read after {MAX_LATENCY_MS} ms."),
-        "A new read should wait for the next round, and not discard the replies that the earlier \
-         reads are waiting for.",
+        "It should have. Each new read may be discarding the replies that the earlier reads are \
+         waiting for.",
         cluster.witnesses(Set::of([S1])),
     ))
 }

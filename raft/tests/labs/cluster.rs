@@ -23,7 +23,7 @@ pub struct Cluster {
     pub sim: Sim,
     setup: Rc<Setup>,
     running: Rc<RefCell<SortedMap<Server, Raft>>>,
-    tally: Rc<Tally>,
+    pub(crate) tally: Rc<Tally>,
     pub deliveries: Rc<RefCell<Deliveries>>,
 }
 

@@ -57,8 +57,8 @@ fn explain_early_win(run: Run) -> Run {
     let failure = unmet(
         "thesis §9.6",
         "A server tried to become the leader before it had sent a single RequestVote.",
-        "It should wait for votes from a quorum. Pre-votes are not votes, so `votes` should be \
-         cleared when the election starts.",
+        "It should wait for votes from a quorum. `votes` may still hold pre-votes, which are not \
+         votes.",
         Vec::new(),
     );
     Run { ending: Ending::Expectation(failure), ..run }

@@ -361,7 +361,7 @@ fn catch_up(seed: u64) -> Run {
                 failure.sentence
             ),
             expected: format!(
-                "{} After a failed call, it should send that message's content again.",
+                "{} After a failed call, a leader should send that message's content again.",
                 failure.expected
             ),
             ..failure
@@ -626,7 +626,8 @@ fn latency(seed: u64) -> Run {
             return Err(unmet(
                 "§5.3",
                 format!("On average, a command took {mean} ms to reach {}.", list(&servers)),
-                "Entries and the new commit index should not wait for a heartbeat: at most 40 ms.",
+                "It should take at most 40 ms. The entries or the new commit index may be waiting \
+                 for a heartbeat.",
                 cluster.last_records(&servers),
             ));
         }

@@ -372,8 +372,8 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
                     "Sending {isolated} a snapshot of about {SNAPSHOT_BYTES} bytes used \
                      {bytes_sent} bytes of network traffic."
                 ),
-                "Every chunk should count as a message in flight until its reply arrives. \
-                 Otherwise each heartbeat starts another transfer of the same snapshot.",
+                "Each chunk should be sent about once. If a chunk does not count as a message in \
+                 flight, each heartbeat may start another transfer.",
                 cluster.last_records(&[leader, isolated]),
             ));
         }
@@ -386,8 +386,8 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
              {MAX_SNAPSHOT_TRANSFER_S} s \
              later, the transfer had not finished."
         ),
-        "A reply should report how much the follower has of the snapshot that the chunk belongs \
-         to: 0 if it is assembling another one. The leader should continue from there.",
+        "It should have finished. The follower may be reporting the bytes of another snapshot than \
+         the chunk's, or the leader may not continue at the reported offset.",
         cluster.last_records(&[leader, isolated]),
     ))
 }

@@ -111,11 +111,15 @@ impl Cluster {
         let last = leader_state.last_index;
         let leader_commit = leader_state.commit_index;
         let follower_commit = state.commit_index;
-        let has_shorter_log =
-            |other: &Server| self.state(*other).is_some_and(|state| state.last_index < last);
+        // A log that is long enough may still end with entries of another leader.
+        let lacks_entries = |other: &Server| {
+            self.state(*other).is_some_and(|state| {
+                state.last_index < last || state.last_term < leader_state.last_term
+            })
+        };
         // An uncommitted entry might still need to be replicated to any of the other servers.
         let others = if leader_commit < last { servers } else { &missing[..1] };
-        Some(if let Some(other) = others.iter().copied().find(has_shorter_log) {
+        Some(if let Some(other) = others.iter().copied().find(lacks_entries) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
                     "{other} should keep the chunks it has received for the snapshot up to {upto} \
@@ -142,8 +146,15 @@ impl Cluster {
             } else {
                 format!("{leader} should send {other} the missing entries up to index {last}.")
             };
-            self.describe_last_sent(other)
-                .map_or(expected.clone(), |last_sent| format!("{expected} {last_sent}"))
+            match self.describe_last_sent(other) {
+                Some(last_sent) => format!("{expected} {last_sent}"),
+                None if self.tally.last_sent.borrow().contains_key(&other) => format!(
+                    "{other} should catch up to index {last}. It was sent data within the last \
+                     second, so {other} may not be accepting it, or {leader} may not be sending \
+                     what the replies ask for."
+                ),
+                None => expected,
+            }
         } else if leader_commit < last {
             format!(
                 "{leader} should commit its entries up to index {last}, because all of {} have \
@@ -152,8 +163,9 @@ impl Cluster {
             )
         } else if follower_commit < leader_commit {
             format!(
-                "{leader} should send {server} its commit index, {leader_commit}; the commit index \
-                 on {server} is {follower_commit}."
+                "{server} should learn {leader}'s commit index, {leader_commit}, but its own is \
+                 {follower_commit}. {leader} may not have sent it, or {server} may not have \
+                 adopted it."
             )
         } else {
             format!("{server} should apply all entries up to its commit index {follower_commit}.")

@@ -82,8 +82,8 @@ async fn append_during(world: &SingleServerWorld, (_, seconds, begin): Outage) -
         }
         Ok(()) => (
             "completed its append only",
-            "It should succeed within 10 s once the server is back. The delay between attempts \
-             must not keep growing.",
+            "It should succeed within 10 s once the server is back. The delay between attempts may \
+             have kept growing.",
         ),
         Err(_) => (
             "gave up on its append",

@@ -315,8 +315,9 @@ async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
              stopped.",
             WRITES * INTERVAL_MS
         ),
-        "A read should wait only for its round and for the entries that were already committed. \
-         While clients keep writing, the log always has uncommitted entries.",
+        "A read should wait only for its round and for the entries that were already committed. It \
+         may be waiting for the whole log, which always has uncommitted entries while clients keep \
+         writing.",
         cluster.witnesses(&[coordinator]),
     ))
 }
@@ -354,8 +355,8 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
                     "The messages of {coordinator} were lost for 10 ms, and a read at that moment \
                      took {elapsed_ms} ms."
                 ),
-                "The next heartbeats should have confirmed the read, so every heartbeat must carry \
-                 the number of the current round.",
+                "The next heartbeats should have confirmed the read. They may not carry the number \
+                 of the current round.",
                 cluster.witnesses(&[coordinator]),
             ));
         }
@@ -443,10 +444,7 @@ async fn check_server_is_used_again(
                 "{server} had been unavailable and was back, but a client that could reach no \
                  other server failed: {error}."
             ),
-            format!(
-                "When it recorded {server} as available, it should also have stopped skipping that \
-                 server."
-            ),
+            format!("It should have used {server}. It may still be skipping that server."),
             cluster.witnesses(&[server]),
         )
     })

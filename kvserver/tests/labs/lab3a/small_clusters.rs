@@ -55,8 +55,8 @@ fn single_server(seed: u64) -> Run {
                         "A single-server cluster took {elapsed_ms} ms to complete an append and a \
                          get."
                     ),
-                    "The server is a majority by itself, so its proposals can be committed and \
-                     executed before `propose` returns.",
+                    "They should complete at once. The server may be missing a result that arrives \
+                     before `propose` returns, because it is a majority by itself.",
                     cluster.witnesses(&servers),
                 ));
             }
@@ -261,8 +261,8 @@ fn slow_network(seed: u64) -> Run {
                         "Messages took at most 15 ms, but an append and a get through {follower} \
                          took {elapsed_ms} ms."
                     ),
-                    "A server that forwards a request should wait for the response instead of \
-                     starting over.",
+                    "They should need only one attempt each. The server that forwards a request \
+                     may be starting over before the response arrives.",
                     cluster.witnesses(&[follower, coordinator]),
                 ));
             }

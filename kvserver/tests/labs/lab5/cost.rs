@@ -22,12 +22,12 @@ pub(super) fn check_linear_cost(disk: &Disk) -> ScenarioResult {
         let (cost, remedy) = if reads > MAX_PASSES * batches {
             (
                 format!("read a batch {reads} times"),
-                "Read each batch where the last one ends, without searching for it.",
+                "It may be searching for each batch instead of reading it where the last one ends.",
             )
         } else if allocated_bytes > MAX_PASSES * bytes {
             (
                 format!("allocated {allocated_bytes} bytes for {bytes} bytes of log"),
-                "Borrow the segments instead of copying them.",
+                "It may be copying the segments instead of borrowing them.",
             )
         } else {
             continue;

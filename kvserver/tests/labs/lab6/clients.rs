@@ -200,8 +200,8 @@ impl GroupClient {
                                 "{group} answered {operation} with {outcome}, but does not serve \
                                  shard {shard}."
                             ),
-                            "It should refuse. In lab 3's `read`, call `machine.read`, which \
-                             reaches `serve_get`.",
+                            "It should refuse. Check `serve_get` and `serve_write`, and that lab \
+                             3's `read` calls `machine.read`.",
                             witnesses,
                         ));
                     }

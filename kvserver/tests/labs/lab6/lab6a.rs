@@ -369,8 +369,8 @@ fn layout_is_kept(seed: u64) -> Run {
                  shard's new owner.",
                 elapsed.as_millis()
             ),
-            "The client should keep the layout that it has read, so that it does not wait for a \
-             group that is gone in every operation.",
+            "It should go to the new owner at once. The client may have forgotten the layout that \
+             it read, and waited for the group that is gone.",
             witnesses,
         ))
     })

@@ -84,7 +84,7 @@ async fn silence(world: World) -> ScenarioResult {
     Err(unmet(
         DESIGN,
         format!("{operation} did not succeed within 10 s of the group's restart."),
-        "It should have. The delay between attempts must not keep growing.",
+        "It should have. The delay between attempts may have kept growing.",
         witnesses,
     ))
 }

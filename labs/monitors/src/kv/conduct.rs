@@ -203,8 +203,8 @@ impl Queue {
                 {
                     let other_count = self.waiting.len() - 1;
                     let message = format!(
-                        "{server} refused {op} at once, although only {other_count} other requests \
-                         were waiting."
+                        "{server} refused {op} at once, although the number of other waiting \
+                         requests was only {other_count}."
                     );
                     let expected = "A request should wait for a coordinator, unless \
                                     `limits.waiting` others are waiting.";

@@ -127,8 +127,8 @@ pub(super) async fn check_progress_survives_outage(cluster: &Cluster) -> Scenari
             "After messages to {isolated} were lost, {leader} sent it the log from index 1, \
              although {isolated} had already acknowledged those entries."
         ),
-        "A failed call should not lower matchIndex, and nextIndex should stay above it. Otherwise \
-         every outage costs as much as the whole log.",
+        "It should continue after them, or every outage costs as much as the whole log. A failed \
+         call or a rejection may have lowered matchIndex, or moved nextIndex below it.",
         cluster.last_records(&[leader, isolated]),
     ))
 }

@@ -185,7 +185,8 @@ pub(super) async fn always_one_entry_behind(
              {outcome}."
         ),
         "A server should count as caught up once it has the entries that existed when the round \
-         began. While clients keep writing, it never has the leader's last entry.",
+         began. The leader may be waiting until it has the last entry, which never happens while \
+         clients keep writing.",
         cluster.last_records(&[leader, new_server]),
     ))
 }

@@ -40,7 +40,10 @@ fn transfer(seed: u64) -> Run {
                         "{leader} was asked to transfer leadership to {to}, which was reachable, \
                          but the result was {result:?}, and {new_leader} is the leader."
                     ),
-                    format!("{leader} should have sent {to} a TimeoutNow message."),
+                    format!(
+                        "{to} should be the leader. {leader} may not have sent TimeoutNow, \
+                             {to} may have ignored it, or the voters may have refused."
+                    ),
                     cluster.last_records(&[leader, to]),
                 ));
             }
@@ -52,7 +55,10 @@ fn transfer(seed: u64) -> Run {
                         "{leader} accepted {count} commands and transferred leadership to {to}, \
                          but the commands were never delivered."
                     ),
-                    format!("{leader} should have sent {to} its whole log before TimeoutNow."),
+                    format!(
+                        "They should have been. {leader} may have sent TimeoutNow before {to} \
+                             had its whole log."
+                    ),
                     cluster.last_records(&[leader, to]),
                 ));
             }
@@ -145,7 +151,10 @@ fn transfer_to_unreachable(seed: u64) -> Run {
                     "{leader} transferred leadership to {lagging}, which was missing an entry, and \
                      now {new_leader} is the leader."
                 ),
-                format!("{leader} should have sent {lagging} the missing entry before TimeoutNow."),
+                format!(
+                    "{lagging} should be the leader. {leader} may have sent TimeoutNow before \
+                         {lagging} had the missing entry."
+                ),
                 cluster.last_records(&[leader, lagging]),
             ));
         }

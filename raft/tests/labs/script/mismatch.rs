@@ -89,7 +89,8 @@ fn state_mismatch(
         }
         Some(leader) if last_leader != Some((leader, term)) => {
             format!(
-                "{leader} should have sent {server} a heartbeat as soon as it was elected (§5.2)."
+                "{leader} should have sent {server} a heartbeat as soon as it was elected, and \
+                 {server} should have followed it (§5.2)."
             )
         }
         Some(leader) => {
