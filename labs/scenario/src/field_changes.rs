@@ -11,6 +11,7 @@ use tracecheck::escape_control;
 /// Longer collections are reduced to their length.
 const MAX_ITEMS: usize = 9;
 const MAX_LIST_CHARS: usize = 30;
+const MAX_RUNS: usize = 3;
 /// Maximum length of the input and of a changed field.
 const MAX_ROW_CHARS: usize = 250;
 /// Maximum length of an unchanged field, and of all of them together.
@@ -61,9 +62,14 @@ fn compare(old: &str, new: &str) -> String {
 
     let mut parts = Vec::new();
     for ((name, old), (_, new)) in old_fields.into_iter().zip(new_fields) {
-        // Of a map with a struct for each server, the changed entries are enough.
-        let is_omitted = old == new && !fields(old).is_empty();
-        parts.push(format!("{name}: {}", if is_omitted { "…".into() } else { compare(old, new) }));
+        // A map can have a struct for each server. Those that have not changed are abbreviated.
+        let value = match fields(old)[..] {
+            [(first, value), _, _, ..] if old == new => {
+                format!("{{{first}: {}, …}}", shorten(value))
+            }
+            _ => compare(old, new),
+        };
+        parts.push(format!("{name}: {value}"));
     }
     format!("{{{}}}", parts.join(", "))
 }
@@ -84,6 +90,11 @@ fn shorten(text: &str) -> String {
             content = listed;
         }
     }
+    if open == '['
+        && let Some(runs) = summarize_structs(&items)
+    {
+        content = runs;
+    }
     match open {
         '{' => format!("{{{content}}}"),
         '[' => format!("[{content}]"),
@@ -91,6 +102,23 @@ fn shorten(text: &str) -> String {
         _ if count == 1 && content.starts_with('{') => format!("{name} {content}"),
         _ => format!("{name}({content})"),
     }
+}
+
+/// Summarizes a list of structs by their first field, which for a log is the term:
+/// `3 × {term: 1, …}, 1 × {term: 2, …}`. Returns `None` for any other list.
+fn summarize_structs(items: &[&str]) -> Option<String> {
+    let mut first_fields = Vec::new();
+    for item in items {
+        first_fields.push(*fields(item).first()?);
+    }
+    let mut runs = Vec::new();
+    for run in first_fields.chunk_by(|previous, next| previous == next) {
+        let (name, value) = run[0];
+        runs.push(format!("{} × {{{name}: {}, …}}", run.len(), shorten(value)));
+    }
+    // The end of a list is what changes.
+    let omitted = runs.len().saturating_sub(MAX_RUNS);
+    Some(format!("{}{}", if omitted > 0 { "…, " } else { "" }, runs[omitted..].join(", ")))
 }
 
 /// The `Debug` output of a struct, a tuple or a collection.

@@ -133,7 +133,12 @@ fn find_target<'a>(run: &'a Run, failure: &Failure) -> Option<&'a Record> {
         _ => return None,
     };
     let at = witnesses.iter().rfind(|witness| !witness.note.is_empty())?.at;
-    run.records.iter().rfind(|record| record.at == at).filter(|record| !is_about_service(record))
+    run.records.iter().rfind(|record| record.at == at).filter(|record| is_about_core(record))
+}
+
+fn is_about_core(record: &Record) -> bool {
+    let follows_step = matches!(record.event, Event::Send { .. } | Event::Durable { .. });
+    (is_from_step(record) || follows_step) && !is_about_service(record)
 }
 
 fn is_about_service(record: &Record) -> bool {

@@ -3,7 +3,7 @@
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{seconds, section, with_citation};
-use crate::{stranded, thread_errors};
+use crate::thread_errors;
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness};
@@ -88,7 +88,7 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
         );
     match from_unanswered_request(run) {
         Some(cause) if !has_own_cause => Some(Failure { loses_data: failure.loses_data, ..cause }),
-        _ => Some(stranded::explain(&run.records, failure)),
+        _ => Some(failure),
     }
 }
 
@@ -220,8 +220,8 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 None => (format!("at {time}"), String::new()),
             };
             let caption = format!(
-                "The step that panicked recorded no events. These are the last events{on_server} \
-                 before that step."
+                "These are the last events{on_server} before the panic. A step of a Raft core that \
+                 panics records none."
             );
             vec![
                 ("panicked", format!("{context}: {message}")),

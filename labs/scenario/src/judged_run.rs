@@ -9,7 +9,7 @@ use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
 use crate::report::{self, FailedRun};
 use crate::run::run;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{field_changes, rerun, thread_plan, trace_file};
+use crate::{field_changes, rerun, stranded, thread_plan, trace_file};
 use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};
@@ -128,6 +128,7 @@ pub(crate) fn run_and_judge(
         if failure.kind == CauseKind::Stuck {
             return failed_run(scenario, seed, traces, run, &failure, None);
         }
+        let failure = stranded::explain(&run.records, failure);
         let inspection = Inspection::for_failure(&run, &failure);
         let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
         let step = inspection.and_then(Inspection::finish).filter(|_| difference.is_none());

@@ -36,6 +36,8 @@ const MIN_EVENTS_TO_SHRINK: usize = 1_000;
 const MAX_LINES: usize = 45;
 /// The number of lines that the table of events keeps next to a server's fields.
 const MIN_TABLE_LINES: usize = 10;
+/// Fewer lines of fields would show only the input.
+const MIN_FIELD_LINES: usize = 6;
 /// Maximum width of a report.
 const WIDTH: usize = 80;
 /// Width of the label column.
@@ -44,17 +46,27 @@ const LABEL_WIDTH: usize = 14;
 const INDENT: &str = "  ";
 
 /// Renders the report. The table of events gives up some rows for the server's fields, which are
-/// left out if the report would still not fit on a screen.
+/// cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
-    if let Some(fields) = &failure.fields {
-        for table_lines in (MIN_TABLE_LINES..=event_table::MAX_LINES).rev().step_by(2) {
-            let report = render_with(failed, failure, table_lines, fields);
-            if report.lines().count() <= MAX_LINES {
-                return report;
-            }
-        }
+    let plain = render_with(failed, failure, event_table::MAX_LINES, "");
+    let Some(fields) = &failure.fields else { return plain };
+    let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
+
+    let mut table_lines = event_table::MAX_LINES;
+    let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
+    while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
+        table_lines -= 2;
+        let length = render_with(failed, failure, table_lines, "").lines().count();
+        free_lines = MAX_LINES.saturating_sub(length);
     }
-    render_with(failed, failure, event_table::MAX_LINES, "")
+    if free_lines < rows.len() {
+        if free_lines < MIN_FIELD_LINES {
+            return plain;
+        }
+        rows.truncate(free_lines - 1);
+        rows.push("              …\n");
+    }
+    render_with(failed, failure, table_lines, &rows.concat())
 }
 
 fn render_with(

@@ -120,8 +120,10 @@ fn the_failing_step_shows_its_fields() {
   fields      s1's step at 0.003 s; * marks what it changed
               input: 3
             * votes: {s1, s2} → {s1, s2, s3}
+            * log: [1 × {term: 0, …}, 1 × {term: 1, …}] → [1 × {term: 0, …},
+              2 × {term: 1, …}]
             * next: {s2: 1, s3: 2 → 3}
-              name: "a, {b", log: [20 items]
+              name: "a, {b", data: [20 items]
   state  "#;
     assert_contains(&witnessed, expected);
     let expected = "fields s1 before the step that panicked input: 3 votes: {s1, s2}, name:";

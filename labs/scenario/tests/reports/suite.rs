@@ -14,13 +14,20 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![scenario("lab2a_01_fields", steps), scenario("lab3a_01_stranded", stranded)]
 }
 
+#[derive(Debug)]
+#[allow(dead_code, reason = "only its `Debug` output is used")]
+struct Entry {
+    term: u8,
+}
+
 #[derive(Debug, Default)]
 struct Core {
     #[allow(dead_code, reason = "only its `Debug` output is used")]
     setting: u8,
     votes: BTreeSet<Server>,
     name: String,
-    log: Vec<u8>,
+    data: Vec<u8>,
+    log: Vec<Entry>,
     next: BTreeMap<Server, u64>,
 }
 
@@ -28,7 +35,8 @@ impl Core {
     fn step(&mut self, number: u8, panics: bool) {
         labrpc::inspect(Some(&number), self);
         self.name = "a, {b".to_owned();
-        self.log = vec![0; 20];
+        self.data = vec![0; 20];
+        self.log.push(Entry { term: number / 2 });
         self.votes.insert(Server(number));
         self.next = [(S2, 1), (S3, number.into())].into();
         assert!(!panics, "no quorum");
