@@ -13,7 +13,22 @@ const STORE_IN_SERVER_HINT: &str = "store it in the server, which is passed to e
 /// `core` and `alloc` count as `std`. Macros end with `!`.
 pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
-        paths: &["std::fs", "std::os", "tokio::fs", "labrpc::real"],
+        paths: &[
+            "std::fs",
+            "std::os",
+            "tokio::fs",
+            "labrpc::real",
+            "std::path::Path::canonicalize",
+            "std::path::Path::exists",
+            "std::path::Path::is_dir",
+            "std::path::Path::is_file",
+            "std::path::Path::is_symlink",
+            "std::path::Path::metadata",
+            "std::path::Path::read_dir",
+            "std::path::Path::read_link",
+            "std::path::Path::symlink_metadata",
+            "std::path::Path::try_exists",
+        ],
         problem: "accesses files, which outlive crashes and runs",
         advice: "to make data durable, use Raft's `Effect::Write` or the server's disk",
     },

@@ -27,6 +27,8 @@ pub(super) struct Names {
     aliases: BTreeMap<String, Vec<String>>,
     /// The names that the file defines itself.
     pub(super) defined_names: BTreeSet<String>,
+    /// Whether the file names `Path` or `PathBuf`, whose methods can access files.
+    mentions_paths: bool,
 }
 
 struct Import {
@@ -53,6 +55,7 @@ impl Names {
             imports: Vec::new(),
             aliases: BTreeMap::new(),
             defined_names: BTreeSet::new(),
+            mentions_paths: false,
         };
         names.gather(tokens);
         names.aliases = names
@@ -84,6 +87,9 @@ impl Names {
                         .any(|kind| word == kind) =>
                 {
                     self.defined_names.extend(tokens.get(index + 1).and_then(name));
+                }
+                TokenTree::Ident(word) if ["Path", "PathBuf"].contains(&unraw(word).as_str()) => {
+                    self.mentions_paths |= !self.defined_names.contains(&unraw(word));
                 }
                 TokenTree::Ident(word) if word == "macro_rules" => {
                     self.defined_names.extend(tokens.get(index + 2).and_then(name))
@@ -209,8 +215,19 @@ impl Names {
                         }
                     }
                 }
+                TokenTree::Ident(method) if is_method_call(&tokens, index) => {
+                    self.check_method(method, findings)
+                }
                 _ => {}
             }
+        }
+    }
+
+    /// Checks a call that may be a method of `Path`. Tokens do not show the receiver's type.
+    fn check_method(&self, method: &Ident, findings: &mut Findings) {
+        let name = unraw(method);
+        if self.mentions_paths && !self.defined_names.contains(&name) {
+            self.check(&["std", "path", "Path", &name].map(str::to_owned), method.span(), findings);
         }
     }
 
@@ -230,6 +247,11 @@ impl Names {
             findings.flag(span, describe(entry), entry.advice);
         }
     }
+}
+
+fn is_method_call(tokens: &[TokenTree], index: usize) -> bool {
+    is_punct(tokens[..index].last(), '.')
+        && matches!(tokens.get(index + 1), Some(TokenTree::Group(_)))
 }
 
 fn as_macro(mut path: Vec<String>) -> Vec<String> {

@@ -61,6 +61,23 @@ fn imports_aliases_and_macros_are_resolved() {
 }
 
 #[test]
+fn methods_of_paths_that_access_files_are_found() {
+    assert_forbidden(
+        "use std::path::Path; fn f(p: &Path) { Path::read_dir(p); }",
+        "accesses files",
+    );
+    for (text, expected_count) in [
+        (r#"fn f() -> bool { std::path::Path::new("x").exists() }"#, 1),
+        ("use std::path::PathBuf as P; fn f(p: P) { p.metadata(); p.canonicalize(); }", 2),
+        ("use std::path::Path; fn f(p: &Path) { p.extension(); }", 0),
+        ("enum Path { Fast } fn f(key: Key) { key.exists(); }", 0),
+        ("fn f(event: &Event) { event.metadata(); }", 0),
+    ] {
+        assert_eq!(findings(text).len(), expected_count, "{text}");
+    }
+}
+
+#[test]
 fn every_kind_of_forbidden_construct_is_found() {
     for (text, expected) in [
         ("unsafe fn f() {}", "`unsafe`"),
