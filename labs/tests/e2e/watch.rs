@@ -2,6 +2,8 @@
 //! is the test program.
 
 use labrpc::process::Process;
+use labs::files::Files;
+use labs::upgrade::kit_record::{self, KitRecord};
 use scenario::last_result::LastResult;
 use std::fs;
 use std::io::BufRead;
@@ -17,6 +19,7 @@ tests![
     a_save_aborts_the_current_run,
     results_are_saved,
     every_command_updates_the_record,
+    submit_updates_the_record,
     what_is_awaited_is_shown
 ];
 
@@ -178,6 +181,34 @@ fn results_are_saved() {
     let results = LastResult::load_all(&folder.path().join("traces"));
     assert_eq!(results.len(), 3);
     assert!(results.values().all(|last| last.failed.is_none() && last.built_ms > 0));
+}
+
+fn submit_updates_the_record() {
+    let folder = workspace();
+    let root = folder.path();
+    let list = "[[part]]\nlab = \"lab2a\"\nfiles = [\"src/a.rs\"]\n\
+                [[part]]\nlab = \"lab2c\"\nfiles = [\"src/a.rs\"]\n";
+    let mut files = Files::from([
+        ("src/a.rs".to_owned(), "fn vote() {}\n".into()),
+        ("labs/student-files.toml".to_owned(), list.into()),
+    ]);
+    let record = KitRecord::from_files(&files, Vec::new());
+    files.insert(kit_record::PATH.to_owned(), record.to_text().into_bytes());
+    labs::files::write(&files, root).expect("the folder is writable");
+
+    // The first test passes by now, and the second one fails with odd seeds.
+    let traces = root.join("traces");
+    let tests = [("lab2a_01_steady", Some(2), None), ("lab2c_01_troubled", None, Some(1))];
+    for (test, failed, _) in tests {
+        LastResult { scenario: test.to_owned(), failed, built_ms: 1 }
+            .save(&traces)
+            .expect("a file");
+    }
+    let (_, output, errors) = crate::output_of(&mut labs(&["submit", "--fresh-seeds", "1"], root));
+    for (test, _, failed) in tests {
+        let recorded = LastResult::load_all(&traces).get(test).map(|last| last.failed);
+        assert_eq!(recorded, Some(failed), "{test}\n{output}{errors}");
+    }
 }
 
 fn every_command_updates_the_record() {
