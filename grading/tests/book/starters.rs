@@ -25,9 +25,13 @@ fn pages(files: &Files) -> impl Iterator<Item = (&str, &str)> {
     pages.map(|(path, bytes)| (path.as_str(), std::str::from_utf8(bytes).expect("a page is UTF-8")))
 }
 
-/// The other pages are about the production store, and also describe how it is developed.
+/// The other pages are about the production store, and also name paths on a server.
 fn is_about_the_labs(path: &str) -> bool {
     ["README.md", "AGENTS.md"].contains(&path) || path.starts_with("labs/")
+}
+
+fn is_path_on_server(name: &str) -> bool {
+    name.starts_with('/') || name.contains('/') && !root().join(name).exists()
 }
 
 /// Returns the paths, packages and commands on a page that the starter lacks.
@@ -78,10 +82,9 @@ fn links_paths_and_commands_exist_in_every_kind_of_starter() {
             check_links(&starter);
             for (path, text) in pages(&starter) {
                 let mut found = broken_links(&starter, path, text);
-                if is_about_the_labs(path) {
-                    let names = missing_names(&starter, text);
-                    found.extend(names.iter().map(|name| format!("{path}: no `{name}`")));
-                }
+                let mut names = missing_names(&starter, text);
+                names.retain(|name| is_about_the_labs(path) || !is_path_on_server(name));
+                found.extend(names.iter().map(|name| format!("{path}: no `{name}`")));
                 problems.extend(found.iter().map(|text| format!("{style:?}, {parts}: {text}")));
             }
         }

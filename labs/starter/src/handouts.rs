@@ -1,8 +1,8 @@
 //! Adapts the README and the book to a course: its name, parts, points and deadlines.
 //!
 //! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
-//! what is named: a part, the `store`, or a `course` file. `<!-- without NAME -->` is the opposite.
-//! Passages can be nested.
+//! what is named: a part, the `store`, or a `course` file. `<!-- without NAME -->` is the opposite,
+//! so no starter has a passage `<!-- without starter -->`. Passages can be nested.
 
 use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
@@ -35,12 +35,12 @@ pub(crate) fn adapt(
 
     let syllabus = course.map(Course::syllabus).unwrap_or_default();
     for (path, bytes) in files.iter_mut() {
-        if path != README && !(path.starts_with(BOOK_DIR) && path.ends_with(".md")) {
+        if !path.ends_with(".md") {
             continue;
         }
         let text = String::from_utf8_lossy(bytes);
         let mut text = select_passages(&text, course, &omitted).with_context(|| path.clone())?;
-        if let Some(course) = course {
+        if let Some(course) = course.filter(|_| path == README || path.starts_with(BOOK_DIR)) {
             text = adapt_page(path, &without_rows_about(&omitted, &text), course, &syllabus);
         }
         *bytes = text.into_bytes();
@@ -74,6 +74,7 @@ fn select_passages(
 
         let is_present = match name {
             "course" => course.is_some(),
+            "starter" => true,
             "store" => course.is_none_or(|course| course.has_store),
             part => !omitted.contains(&part),
         };
