@@ -17,6 +17,7 @@ const PROOFS: &str = "
 09: Every vote request resets
 08: The election timeout is always
 55: A late pre-vote
+1504: `votes` still holds
 1501: The heartbeat timer is not set again
 63: A new leader waits
 408: The leader's own election timer
