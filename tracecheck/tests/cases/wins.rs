@@ -46,11 +46,15 @@ fn quorum_cases() -> Cases {
             &["s1#4 vote 1 for itself", "s4#3 not a voter, so this vote does not count",
               "s1#8 declares itself the winner"])
         .fail("a late vote of an earlier term",
-            Script::started(3).campaign(1, 1).grant(1, 2, 1).campaign(1, 2).leads(1).recv(1, 2).wins(1, 2).end(),
+            Script::started(3).campaign(1, 1).grant(1, 2, 1).campaign(1, 2).recv(1, 2).wins(1, 2).end(),
             "s1 declared itself the winner of term 2 with 1 of 3 votes (its own), but needed 2.",
-            &["s1#9 vote 1 for itself", "s1#11 not a vote for term 2", "s1#12 declares itself the winner"])
+            &["s1#9 vote 1 for itself", "s1#12 declares itself the winner"])
+        .fail("a reply without a vote",
+            Script::started(3).campaign(1, 1).term(2, 1).send(2, Kind::VoteReply, 1, 1).leads(1).recv(1, 2).wins(1, 1).end(),
+            "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
+            &["s1#4 vote 1 for itself", "s1#6 not a vote for term 1", "s1#7 declares itself the winner"])
         .fail("a late pre-vote",
-            Script::started(3).campaign(1, 1).send(2, Kind::PreVoteReply, 1, 0).leads(1).recv(1, 2).wins(1, 1).end(),
+            Script::started(3).campaign(1, 1).send(2, Kind::PreVoteReply, 1, 1).leads(1).recv(1, 2).wins(1, 1).end(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
             &["s1#4 vote 1 for itself", "s1#6 a reply to a pre-vote, not a vote", "s1#7 declares itself the winner"])
         .fail("a vote that was lost in a crash before it was sent",

@@ -319,10 +319,8 @@ impl Rule for OneLeader {
         } else {
             Failure::new(
                 format!("Term {term} has two leaders: {first} was elected first, then {server}."),
-                format!(
-                    "Only one of them should have won. A server may have voted twice, or a \
-                     candidate may have counted a vote that it did not get."
-                ),
+                "Only one of them should have won. A server may have voted twice, or a candidate \
+                 may have counted a vote that it did not get.",
             )
         };
         tally.fail(failure.shown_by(at, "elected first").shown_by(record.at, "elected second"));
