@@ -20,6 +20,8 @@ pub(crate) struct Failure {
     pub(crate) rule: Option<&'static str>,
     /// Whether this bug can cause servers to lose or corrupt acknowledged data.
     pub(crate) loses_data: bool,
+    /// The rows with the failing server's fields.
+    pub(crate) fields: Option<String>,
 }
 
 /// The events that a report shows.
@@ -31,13 +33,15 @@ pub(crate) enum Focus {
     /// The last role changes, log changes and client requests. The witnesses show only the final
     /// state.
     LastChanges(Vec<Witness>),
+    /// Only the witnesses: the way of a request that has no answer.
+    Request(Vec<Witness>),
     /// The last events of one node, or of all nodes.
     LastEvents(Option<Node>),
 }
 
 impl Failure {
     fn new(kind: CauseKind, lines: Vec<(&'static str, String)>, focus: Focus) -> Failure {
-        Failure { kind, lines, focus, rule: None, loses_data: false }
+        Failure { kind, lines, focus, rule: None, loses_data: false, fields: None }
     }
 
     /// Returns the sentence that says what happened.
@@ -48,7 +52,9 @@ impl Failure {
     /// Returns the records that show the failure, if it is of a kind that has any.
     pub(crate) fn witnesses(&self) -> Option<&[Witness]> {
         match &self.focus {
-            Focus::Witnesses(witnesses) | Focus::LastChanges(witnesses) => Some(witnesses),
+            Focus::Witnesses(witnesses)
+            | Focus::LastChanges(witnesses)
+            | Focus::Request(witnesses) => Some(witnesses),
             Focus::Nothing | Focus::LastEvents(_) => None,
         }
     }
@@ -181,8 +187,7 @@ fn from_abort(abort: &Abort) -> Failure {
             failure(CauseKind::Livelock, "endless", message, expected, Focus::LastEvents(None))
         }
         Abort::TimeUp(message) => {
-            let expected = "Every request should either get a response or time out. The events \
-                            show which request did neither.";
+            let expected = "Every request should either get a response or time out.";
             // The last events would only be heartbeats.
             failure(
                 CauseKind::TimeUp,
@@ -215,8 +220,8 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 None => (format!("at {time}"), String::new()),
             };
             let caption = format!(
-                "The step that panicked recorded no events. These are the last events{on_server} \
-                 before that step."
+                "These are the last events{on_server} before the panic. A step of a Raft core that \
+                 panics records none."
             );
             vec![
                 ("panicked", format!("{context}: {message}")),
