@@ -340,7 +340,7 @@ const LONG_DAMAGE: Scenario = Scenario {
     part: "lab5",
     points: 0,
     sentence: "Any range of consecutive batches has been erased, even across several segments. \
-               Recovery reports the first of them if a later batch shows that it was durable.",
+               Recovery reports the first of them, unless a crash could have left the same disk.",
     source: "Lab 5",
     rules: &[],
     seeded: false,

@@ -117,8 +117,8 @@ const CRASH_BEFORE_COMPACTION: Scenario = Scenario {
     name: "lab2d_14_crash_before_compaction",
     part: "lab2d",
     points: 0,
-    sentence: "A server that crashes after writing a snapshot and before compacting its log \
-               recovers from the snapshot.",
+    sentence: "A server restarts after a crash has interrupted the installation of a snapshot, and \
+               continues from what is on its disk.",
     source: "§7",
     rules: &["L10", "L9"],
     seeded: false,

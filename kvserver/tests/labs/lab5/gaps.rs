@@ -14,7 +14,7 @@ pub(super) const EVERY_GAP: Scenario = Scenario {
     part: "lab5",
     points: 0,
     sentence: "Any set of batches is missing from a log of three segments. Recovery reports damage \
-               if a later batch proves it, and otherwise lists exactly the leftovers.",
+               if no crash could have left that disk, and otherwise lists exactly the leftovers.",
     source: "Lab 5",
     rules: &[],
     seeded: false,
