@@ -17,7 +17,6 @@ use scenario::line::{RunLine, RunVerdict};
 use std::process::ExitCode;
 use std::time::Duration;
 
-const PACKAGE: &str = "kvserver";
 /// Wall-clock limit for one run.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -32,11 +31,14 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let (mutants, variants) = (corpus::mutants(&course.files)?, corpus::variants(&course.files)?);
     let changes = mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change));
-    let changes = changes.filter(|(_, package, _)| *package == PACKAGE).collect();
+    let changes = changes.filter(|(_, package, _)| *package != corpus::DEFAULT_PACKAGE).collect();
     let changes: &Vec<Change<'_>> =
         &corpus::select(changes, |(id, ..)| id, &arguments.only, "mutant or variant")?;
     let jobs = bench::jobs(arguments.jobs, changes.len());
-    let packages = vec![PACKAGE.to_owned()];
+    let mut packages: Vec<String> =
+        changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
+    packages.sort();
+    packages.dedup();
     let config = BenchConfig { packages, changes, scenarios: &[], seeds: 1, jobs };
     let bench = TestBench::set_up(&course, config)?;
     let sources = Sources::parse(&course.files).map_err(CliError::usage)?;

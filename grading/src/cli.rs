@@ -50,8 +50,8 @@ pub enum Command {
                       passed; 1 some did not; 2 the command could not run."
     )]
     Variants(VariantsArguments),
-    /// Check that the service's mutants and variants get the same verdicts when each server and
-    /// client runs in its own process.
+    /// Check that the mutants and variants of the service and of projects get the same verdicts when
+    /// each server and client runs in its own process.
     #[command(
         after_help = "Example:\n  cargo kit apart --only 1215 --sample 100\n\nExit codes: 0 \
                             all verdicts are the same; 1 some are not; 2 the command could not \

@@ -121,11 +121,8 @@ pub fn soak(
 
 /// Returns the package whose tests contain the scenario.
 fn package_of(files: &Files, scenario: &str) -> Option<String> {
-    let name = format!("\"{scenario}\"");
-    files.iter().find_map(|(path, bytes)| {
-        let (package, _) = path.split_once("/tests/labs/")?;
-        String::from_utf8_lossy(bytes).contains(&name).then(|| package.to_owned())
-    })
+    let mut packages = labs::fingerprint::packages(files).into_iter();
+    packages.find(|package| corpus::scenarios(files, package).contains(scenario))
 }
 
 fn read(file: &Path) -> Result<String, CliError> {

@@ -1,5 +1,6 @@
 //! The rules for detectors. They compare each server's opinions with the faults in the trace.
 
+use crate::explain::Calls;
 use labrpc::schema::{self, Record, Stamp};
 use protocol::{Event, NodeId, Rule, Server, Trace, Violation};
 use std::collections::{BTreeMap, BTreeSet};
@@ -217,31 +218,41 @@ fn wrong_opinion(
     let View { observer, peer, changed, .. } = *view;
     let (cause, since) = view.required_since.expect("only a required opinion can be wrong");
     let state = faults.describe(observer, peer);
-    let name = wanted.event();
+    let start = format!("{peer} counts as {state} from here on");
+    let now = Duration::from_nanos(last.t_ns);
+    let calls = Calls::until(trace, observer, peer, last);
 
-    if let Some((change, at)) = changed.filter(|(change, _)| *change == last.at) {
-        let verb = if wanted == Opinion::Trusted { "suspected" } else { "trusted" };
-        let seconds = (at - since).as_secs_f64();
-        let message =
-            format!("{observer} {verb} {peer}, which had been {state} for {seconds:.1} s.");
-        return Violation::new(message)
-            .shown_at(cause, format!("{peer} counts as {state} from here on"))
-            .shown_at(change, format!("{peer} is {state}"));
+    if changed.is_some_and(|(change, _)| change == last.at) {
+        let (verb, mut violation) = match wanted {
+            Opinion::Trusted => ("suspected", calls.why_suspected()),
+            Opinion::Suspected => ("trusted", calls.why_trusted(now)),
+        };
+        violation.message = format!(
+            "{observer} {verb} {peer}, which had been {state} for {:.1} s, {}.",
+            (now - since).as_secs_f64(),
+            violation.message
+        );
+        return violation.shown_at(cause, start).shown_at(last.at, format!("{peer} is {state}"));
     }
 
     // Looking the event up makes the report point out a misspelled one.
-    trace.named(name).next();
-    let limit = wanted.time_limit().as_secs_f64();
-    let message = format!(
-        "{peer} had been {state} for {limit} s, but {observer} had not recorded \"{name}\" for it."
+    let name = wanted.event();
+    let stem = name[..4].to_lowercase();
+    if trace.events.iter().any(|event| event.name.to_lowercase().contains(&stem)) {
+        trace.named(name).next();
+    }
+    let limit = wanted.time_limit();
+    let mut violation = calls.why_unchanged(since, since + limit).shown_at(cause, start);
+    let seconds = limit.as_secs_f64();
+    violation.message = format!(
+        "{peer} had been {state} for {seconds} s, but {observer} had not recorded \"{name}\" for \
+         it: {}.",
+        violation.message
     );
-    let mut violation = Violation::new(message)
-        .shown_at(cause, format!("{peer} counts as {state} from here on"))
-        .shown_at(last.at, format!("more than {limit} s later"));
     if let Some((change, _)) = changed {
         violation = violation.shown_at(change, format!("{observer}'s last opinion of {peer}"));
     }
-    violation
+    violation.shown_at(last.at, format!("more than {seconds} s later"))
 }
 
 fn check_calls(trace: &Trace<'_>) -> Result<usize, Violation> {

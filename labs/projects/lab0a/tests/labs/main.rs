@@ -1,5 +1,6 @@
 //! The tests of lab 0A: `cargo test -p lab0a`.
 
+mod explain;
 mod judge;
 mod specimens;
 mod stories;
@@ -70,7 +71,7 @@ fn main() -> ExitCode {
         .points(2),
         Test::new(
             "lab0a_10_few_calls",
-            "A server makes at most ten calls per second and peer, even if they fail at once.",
+            "A server makes at most ten calls per second and peer, also after a failure or a pause.",
             stories::few_calls,
         )
         .points(2),
@@ -98,6 +99,6 @@ fn main() -> ExitCode {
         .rules(vec![specimens::completion_verdicts()])
         .points(5),
     ];
-    protocol_sim::offer(&[&specimens::EVIDENCE, &specimens::COMPLETION]);
+    protocol_sim::offer(&[&stories::SUSPECTS, &specimens::EVIDENCE, &specimens::COMPLETION]);
     protocol_sim::main(lab0a::start, vec![judge::detection(), judge::accuracy()], tests)
 }

@@ -1,8 +1,12 @@
 //! The faults of each test. The rules in `judge` decide what a detector has to do about them.
 
 use crate::judge::{RELIABLE, UNRELIABLE};
-use protocol::Server;
-use protocol_sim::{Cluster, Link, Violation};
+use lab0a::detector::DetectorClient;
+use labrpc::schema::Event;
+use protocol::{Server, context};
+use protocol_sim::{Cluster, Link, Procedure, Violation};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 use tracing::info;
 
@@ -41,13 +45,61 @@ pub(crate) async fn restarts(cluster: Cluster) {
         cluster.sim.crash(S1.into());
         cluster.restart(S1);
         settle(&cluster).await;
+        check_suspects(&cluster, &[S3]).await;
         cluster.restart(S3);
     }
-    // Calls that get rarer during a long outage must not get too rare.
     settle(&cluster).await;
+    check_suspects(&cluster, &[]).await;
+
+    // Calls that get rarer during a long outage must not get too rare.
     cluster.sim.crash(S2.into());
     wait_ms(20_000).await;
-    settle(&cluster).await;
+    await_lost_call(&cluster).await;
+    cluster.restart(S2);
+}
+
+/// Waits for the worst moment for a restart: a call has just been lost.
+async fn await_lost_call(cluster: &Cluster) {
+    let is_lost = Rc::new(Cell::new(false));
+    let flag = is_lost.clone();
+    cluster.sim.watch(move |record| {
+        flag.set(flag.get() || matches!(record.event, Event::RpcLost { .. }));
+        false
+    });
+    for _ in 0..200 {
+        wait_ms(20).await;
+        if is_lost.get() {
+            return;
+        }
+    }
+}
+
+/// Asks s1 whom it suspects. Students extend the service, so their code has to make this call.
+pub(crate) static SUSPECTS: Procedure<(), Option<Vec<Server>>> = Procedure {
+    name: "suspects",
+    run: |node, ()| {
+        let client = DetectorClient::from(node.connect(S1));
+        Box::pin(async move { client.suspects(context()).await.ok() })
+    },
+};
+
+async fn check_suspects(cluster: &Cluster, expected: &[Server]) {
+    let Some(suspects) = cluster.call(&SUSPECTS, ()).await else { return };
+    // Shrinking may have left out the crash.
+    let is_as_planned = cluster.sim.is_up(S3.into()) == expected.is_empty();
+    if suspects != expected && is_as_planned {
+        let message = format!(
+            "s1's method `suspects` returned {suspects:?}, but its events say {expected:?}."
+        );
+        let rule = "`suspects` returns the peers that a server suspects.";
+        fail_on_s1(cluster, "suspects", rule, message);
+    }
+}
+
+fn fail_on_s1(cluster: &Cluster, name: &'static str, rule: &'static str, message: String) {
+    if let Some(last) = cluster.sim.recorder(S1.into()).and_then(|recorder| recorder.last()) {
+        cluster.fail(name, rule, Violation::new(message).shown_at(last, "s1's latest event"));
+    }
 }
 
 pub(crate) async fn pause(cluster: Cluster) {
@@ -124,11 +176,16 @@ async fn crash_behind(cluster: &Cluster, link: &Link) {
 }
 
 pub(crate) async fn few_calls(cluster: Cluster) {
-    limit_calls(&cluster, 3, "all were running").await;
+    limit_calls(&cluster, 3, "while all three were running").await;
     cluster.kill(S2);
     cluster.kill(S3);
     cluster.sim.links(&Link { failure_ns: 0..=NS_PER_MS, ..Link::reliable() });
-    limit_calls(&cluster, 1, "two had crashed").await;
+    limit_calls(&cluster, 1, "while both peers of s1 were down").await;
+
+    cluster.sim.pause(S1);
+    wait_ms(30_000).await;
+    cluster.sim.resume(S1);
+    limit_calls(&cluster, 1, "after s1 had resumed from a pause of 30 s").await;
 }
 
 /// Counts the calls in the network, which no server can hide.
@@ -139,15 +196,12 @@ async fn limit_calls(cluster: &Cluster, callers: u64, situation: &str) {
     let calls = cluster.sim.counters().rpcs - before;
 
     let limit = callers * 2 * (MAX_CALLS_PER_S * SECONDS + 1);
-    if calls > limit
-        && let Some(last) = cluster.sim.recorder(S1.into()).and_then(|recorder| recorder.last())
-    {
+    if calls > limit {
         let message = format!(
-            "The three servers made {calls} calls in {SECONDS} s while {situation}. The limit is \
-             {limit}."
+            "The servers made {calls} calls in {SECONDS} s {situation}, but the limit is {limit}."
         );
         let rule = "A server makes at most ten calls per second to each peer.";
-        cluster.fail("few-calls", rule, Violation::new(message).shown_at(last, "5 s have passed"));
+        fail_on_s1(cluster, "few-calls", rule, message);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds out what is wrong with a run, and says it in one sentence.
 
-use crate::world::{Call, Task, World};
+use crate::world::{Access, Call, Operation, Task, World};
 use lab0b::COORDINATOR;
 use lab0b::job::{KeyValue, output_name};
 use labrpc::schema::Stamp;
@@ -8,11 +8,25 @@ use protocol::{Server, Violation};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Describes an action that met a file whose write had not completed.
-pub(crate) fn incomplete(action: &str, record: Stamp, write: Stamp) -> Violation {
-    let writer = write.node;
-    let message = format!("{action}, but {writer} had emptied that file and not finished writing.");
-    Violation::new(message).shown_at(write, "the file is empty now").shown_at(record, "incomplete")
+/// Describes the latest operation, which met a file whose write had not completed.
+pub(crate) fn incomplete(world: &World, action: &str, write: Stamp) -> Violation {
+    let operations = &world.state.borrow().operations;
+    let last = operations.last().expect("the action is an operation");
+    let first = operations.iter().find(|operation| operation.record == write).unwrap_or(last);
+    let writer = first.server;
+    let mut violation = Violation::new(format!(
+        "{action}, but {writer} had emptied that file and not finished writing."
+    ));
+
+    let is_rename = |other: &&Operation| other.access == Access::Rename && other.file == last.file;
+    if let Some(rename) = operations.iter().rfind(is_rename).filter(|_| first.file != last.file) {
+        violation.message = format!(
+            "{action}, which was incomplete: {} had renamed {} before {writer} finished writing it.",
+            rename.server, first.file
+        );
+        violation = violation.shown_at(rename.record, "renamed");
+    }
+    violation.shown_at(write, "the file is empty now").shown_at(last.record, "incomplete")
 }
 
 /// Compares an output file with that of a sequential run.
@@ -33,13 +47,21 @@ pub(crate) fn wrong_output(
             Some(values) if *value == world.job.reduce(key, values) => continue,
             Some(_) => return Some(wrong_value(world, &name, key, value)),
         };
-        return Some(Violation::new(format!("{name} has the key {key:?}, {problem}.")));
+        let problem = format!("{name} has the key {key:?}, {problem}");
+        return Some(with_cause(&problem, misread_file(world, writer)));
     }
 
     let key = world.job.keys_of(partition).find(|key| !keys.contains(key))?;
-    let source = &world.job.groups[key][0];
-    let violation = Violation::new(format!("{name} lacks the key {key:?}, which is in {source}."));
-    Some(with_failed_read(world, writer, violation))
+    let problem = format!("{name} lacks the key {key:?} of {}", world.job.groups[key][0]);
+    let cause = misread_file(world, writer).or_else(|| dropped_key(world, writer, key));
+    Some(with_cause(&problem, cause))
+}
+
+/// Makes one sentence of a problem and its cause.
+fn with_cause(problem: &str, cause: Option<Violation>) -> Violation {
+    let Some(mut violation) = cause else { return Violation::new(format!("{problem}.")) };
+    violation.message = format!("{problem}: {}.", violation.message);
+    violation
 }
 
 fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
@@ -59,24 +81,86 @@ fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
     let source = candidates.find(|value| count(values, *value) != count(expected, *value));
     let source = source.expect("the same values would give the same result");
     let worker = call.worker;
-    let message = format!(
-        "{name} has a wrong result for {key:?}: {worker} passed {} values from {source:?} to \
-         `reduce`, but `map` returns {}.",
+    let problem = format!(
+        "{name} is wrong for {key:?}, because {worker} passed the value {source:?} to `reduce` {} \
+         times instead of {}",
         count(values, source),
         count(expected, source)
     );
-    with_failed_read(world, worker, Violation::new(message).shown_at(call.record, "wrong values"))
+    with_cause(&problem, misread_file(world, worker)).shown_at(call.record, "wrong values")
 }
 
-fn with_failed_read(world: &World, worker: Server, violation: Violation) -> Violation {
-    match world.state.borrow().failed_reads.get(&worker) {
-        Some(read) => violation.shown_at(*read, "a file is missing"),
-        None => violation,
+/// Returns the reads of a worker's latest reduce task, the last one first.
+fn latest_reads(operations: &[Operation], worker: Server) -> Vec<&Operation> {
+    let is_read = |read: &&Operation| matches!(read.access, Access::Read | Access::FailedRead);
+    let own = operations.iter().rev().filter(|operation| operation.server == worker);
+    own.skip_while(|operation| !is_read(operation)).take_while(is_read).collect()
+}
+
+/// Looks for a file that a worker has missed, or should not have read.
+fn misread_file(world: &World, worker: Server) -> Option<Violation> {
+    let operations = &world.state.borrow().operations;
+    let reads = latest_reads(operations, worker);
+    for read in &reads {
+        let file = &read.file;
+        let history: Vec<_> = operations.iter().filter(|other| other.file == *file).collect();
+        let removal = history.iter().rfind(|other| other.access == Access::Remove);
+        let twin = reads.iter().find(|other| other.file == *file && other.record != read.record);
+
+        let cause = if read.access == Access::FailedRead {
+            match removal {
+                Some(Operation { server, record, .. }) => {
+                    let cause = format!("{worker} did not find {file}, which {server} had removed");
+                    Violation::new(cause).shown_at(*record, "removed")
+                }
+                None => Violation::new(format!("{worker} went on although it did not find {file}")),
+            }
+        } else if let Some(twin) = twin {
+            Violation::new(format!("{worker} read {file} twice")).shown_at(twin.record, "read")
+        } else if (0..world.job.shape.partitions).any(|partition| output_name(partition) == *file) {
+            Violation::new(format!("{worker} read the output file {file}"))
+        } else if let Some(cause) = overwritten(&history) {
+            cause
+        } else {
+            continue;
+        };
+        return Some(cause.shown_at(read.record, "read"));
     }
+    None
+}
+
+/// Looks for two map tasks among the operations that have created one file.
+fn overwritten(history: &[&Operation]) -> Option<Violation> {
+    let mut writes = history.iter().filter(|write| {
+        matches!(write.access, Access::Write | Access::Rename)
+            && matches!(write.task, Some(Task::Map(_)))
+    });
+    let first = writes.next()?;
+    let second = writes.find(|write| write.task != first.task)?;
+    let cause = format!("{} and {} both wrote {}", first.task?, second.task?, first.file);
+    Some(
+        Violation::new(cause).shown_at(first.record, "written").shown_at(second.record, "replaced"),
+    )
+}
+
+/// Looks for a file from which a worker has read a key that it has not reduced.
+fn dropped_key(world: &World, worker: Server, key: &str) -> Option<Violation> {
+    let state = world.state.borrow();
+    if let Some(call) = state.calls.iter().rfind(|call| call.key() == Some(key)) {
+        let cause = format!("{} called `reduce` for it, but the result is missing", call.worker);
+        return Some(Violation::new(cause).shown_at(call.record, "reduced"));
+    }
+    let has_key = |read: &&Operation| {
+        let file = state.files.get(&read.file);
+        file.is_some_and(|file| file.borrow().pairs.iter().any(|pair| pair.key == key))
+    };
+    let read = latest_reads(&state.operations, worker).into_iter().find(has_key)?;
+    let cause = format!("{worker} read it from {}, but did not pass it to `reduce`", read.file);
+    Some(Violation::new(cause).shown_at(read.record, "has the key"))
 }
 
 /// Returns the first partition without a complete output file.
-fn missing_output(world: &World) -> Option<usize> {
+pub(crate) fn missing_output(world: &World) -> Option<usize> {
     let state = world.state.borrow();
     (0..world.job.shape.partitions).find(|partition| {
         let file = state.files.get(&output_name(*partition));
@@ -88,40 +172,22 @@ fn missing_output(world: &World) -> Option<usize> {
 pub(crate) fn early_return(world: &World, record: Stamp) -> Option<Violation> {
     let partition = missing_output(world)?;
     let name = output_name(partition);
-    let state = world.state.borrow();
-    let problem = if state.files.contains_key(&name) {
-        "is incomplete"
+    let violation = if world.state.borrow().files.contains_key(&name) {
+        Violation::new(format!("`coordinator` returned while {name} was incomplete."))
     } else if world.job.keys_of(partition).next().is_none() {
-        "does not exist. A partition without keys needs an empty file"
+        Violation::new(format!(
+            "`coordinator` returned without {name}, but a partition without keys needs an empty file."
+        ))
     } else {
-        "does not exist"
+        with_cause(&format!("`coordinator` returned without {name}"), Some(find_cause(world)))
     };
-    let mut violation = Violation::new(format!("`coordinator` returned, but {name} {problem}."));
-    if let Some(call) = state.calls.iter().rfind(|call| call.task == Task::Reduce(partition)) {
-        violation = violation.shown_at(call.record, format!("the last call for {name}"));
-    }
     Some(violation.shown_at(record, "too early"))
 }
 
 /// Describes a job that has not finished in time.
 pub(crate) fn stuck(world: &World, waited: Duration) -> Violation {
-    let prefix = format!("The job was not finished {} s after the last fault", waited.as_secs());
-    let (cause, call) = find_cause(world);
-    let mut message = format!("{prefix}: {cause}.");
-    let state = world.state.borrow();
-    let idle: Vec<String> =
-        state.returned.keys().filter(|id| **id != COORDINATOR).map(Server::to_string).collect();
-    if !idle.is_empty() {
-        message += &format!(" `worker` has returned on {}.", idle.join(", "));
-    }
-
-    let mut violation = Violation::new(message);
-    if let Some(record) = call {
-        violation = violation.shown_at(record, "the last attempt");
-    }
-    for record in state.returned.values() {
-        violation = violation.shown_at(*record, "");
-    }
+    let problem = format!("The job was still not finished after another {} s", waited.as_secs());
+    let violation = with_returned_workers(world, with_cause(&problem, Some(find_cause(world))));
     let coordinator = world.cluster.sim.recorder(COORDINATOR.into());
     match coordinator.and_then(|recorder| recorder.last()) {
         Some(last) => violation.shown_at(last, "the coordinator's last event"),
@@ -129,40 +195,61 @@ pub(crate) fn stuck(world: &World, waited: Duration) -> Violation {
     }
 }
 
-/// Returns what is missing, and the last call for it.
-fn find_cause(world: &World) -> (String, Option<Stamp>) {
+/// Adds the workers that have stopped working, and the last thing that the first of them saw.
+pub(crate) fn with_returned_workers(world: &World, mut violation: Violation) -> Violation {
+    let returned = &world.state.borrow().returned;
+    let Some(&record) = returned.values().next() else { return violation };
+    let names: Vec<String> = returned.keys().map(Server::to_string).collect();
+    let sentence = violation.message.trim_end_matches('.');
+    violation.message = format!("{sentence}, and `worker` has returned on {}.", names.join(", "));
+    let previous = Stamp { seq: record.seq - 1, ..record };
+    violation.shown_at(previous, "its last event before it returned").shown_at(record, "")
+}
+
+/// Returns the first thing that the job lacks.
+fn find_cause(world: &World) -> Violation {
     let Some(partition) = missing_output(world) else {
-        return ("all output files exist, but `coordinator` has not returned".to_owned(), None);
+        return Violation::new("all output files exist, but `coordinator` has not returned");
     };
     let state = world.state.borrow();
-    let maps = (0..world.job.shape.inputs).map(Task::Map);
-    let tasks: Vec<Task> = maps.chain([Task::Reduce(partition)]).collect();
-    let last_attempt = |task| state.calls.iter().rposition(|call: &Call| call.task == task);
-
     // Reducing shows that the coordinator is no longer waiting for a map task.
     let is_reducing = state.calls.iter().any(|call| matches!(call.task, Task::Reduce(_)));
-    for &task in tasks.iter().filter(|task| !is_reducing || matches!(task, Task::Reduce(_))) {
-        let Some(index) = last_attempt(task) else { continue };
-        let Call { worker, record, ended, .. } = state.calls[index];
-        let unreturned = ended.is_none().then_some("did not finish");
-        if let Some(fault) = state.interrupted.get(&index).copied().or(unreturned) {
-            return (
-                format!("{worker} {fault} {task}, and no worker has started it again"),
-                Some(record),
-            );
-        }
+    if !is_reducing && let Some(cause) = unfinished_map(world) {
+        return cause;
     }
 
-    let name = output_name(partition);
-    match tasks.into_iter().find(|task| last_attempt(*task).is_none()) {
-        Some(Task::Map(input)) => (format!("no worker has called `map` for input {input}"), None),
-        Some(Task::Reduce(_)) => {
-            (format!("{name} is missing, and no worker has called `reduce` for it"), None)
-        }
-        None => {
-            let record =
-                last_attempt(Task::Reduce(partition)).map(|index| state.calls[index].record);
-            (format!("a worker has called `reduce` for {name}, but that file is missing"), record)
-        }
+    let task = Task::Reduce(partition);
+    match state.calls.iter().rfind(|call| call.task == task) {
+        None => Violation::new(format!("no worker has called `reduce` for partition {partition}")),
+        Some(Call { worker, record, .. }) => abandoned(world, task).unwrap_or_else(|| {
+            let name = output_name(partition);
+            let cause =
+                format!("{worker} has called `reduce` for {name}, but that file is missing");
+            Violation::new(cause).shown_at(*record, "the last call")
+        }),
     }
+}
+
+/// Looks for a map task that has been abandoned, or else for one that has not begun.
+pub(crate) fn unfinished_map(world: &World) -> Option<Violation> {
+    let mut inputs = 0..world.job.shape.inputs;
+    if let Some(cause) = inputs.clone().find_map(|input| abandoned(world, Task::Map(input))) {
+        return Some(cause);
+    }
+    let calls = &world.state.borrow().calls;
+    let input = inputs.find(|input| calls.iter().all(|call| call.task != Task::Map(*input)))?;
+    Some(Violation::new(format!("no worker has called `map` for input {input}")))
+}
+
+/// Describes the last attempt of a task, if it was interrupted or is still running.
+fn abandoned(world: &World, task: Task) -> Option<Violation> {
+    let state = world.state.borrow();
+    let index = state.calls.iter().rposition(|call| call.task == task)?;
+    let Call { worker, record, ended, .. } = state.calls[index];
+    let cause = match state.interrupted.get(&index) {
+        Some(fault) => format!("{worker} {fault} {task}, and no worker has started it again"),
+        None if ended.is_none() => format!("{worker} has not finished {task}"),
+        None => return None,
+    };
+    Some(Violation::new(cause).shown_at(record, "the last attempt"))
 }

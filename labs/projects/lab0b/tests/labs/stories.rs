@@ -2,8 +2,9 @@
 //!
 //! A story waits for steps of the workers. It ends early if the job finishes without such a step.
 
+use crate::explain;
 use crate::job::{TestJob, WORDS};
-use crate::world::{Call, Requirement, Step, Task, WRITE_TIME, World};
+use crate::world::{Access, Call, Requirement, Step, Task, WRITE_TIME, World};
 use lab0b::COORDINATOR;
 use lab0b::job::Shape;
 use protocol::{Server, Violation};
@@ -14,13 +15,26 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
+const NS_PER_MS: u64 = 1_000_000;
 const SHORT_TASK: Duration = Duration::from_millis(300);
 const LONG_TASK: Duration = Duration::from_secs(2);
+/// With its file operations, such a task stays just below the handout's 3 s.
+const LONGEST_TASK: Duration = Duration::from_millis(2_700);
+/// The handout's 1 s, and time for calls and file operations.
+const MAX_IDLE_TIME: Duration = Duration::from_millis(1_500);
+/// The handout's 15 s, and time to find a free worker.
+const MAX_RETRY_TIME: Duration = Duration::from_secs(18);
 const MIN_PARALLEL_WORKERS: usize = 3;
 const MAX_CALLS_PER_S: u64 = 50;
 const ODD_KEYS: &[&str] = &["", " ", "a b", "a\nb", "A", "a", "../x", "größe"];
 
 const PARALLELISM: Requirement = Requirement("parallelism", "Workers run tasks in parallel.");
+const PROMPTNESS: Requirement =
+    Requirement("promptness", "An idle worker gets a waiting task within 1 s.");
+const RETRY: Requirement = Requirement(
+    "retry",
+    "A task whose worker has crashed or stalled is waiting again within 15 s.",
+);
 const ONCE: Requirement = Requirement("once", "Without a fault, no task runs twice.");
 const DURABILITY: Requirement =
     Requirement("durability", "After a crash, the coordinator repeats no finished task.");
@@ -61,9 +75,12 @@ impl World {
         Some(worker)
     }
 
-    /// Returns the task of a worker's latest call.
-    fn task_of(&self, worker: Server) -> Option<Task> {
-        self.state.borrow().calls.iter().rfind(|call| call.worker == worker).map(|call| call.task)
+    /// Returns how many files a worker has begun to write for its latest task.
+    fn files_written(&self, worker: Server) -> usize {
+        let task = self.task_of(worker);
+        let operations = &self.state.borrow().operations;
+        let writes = operations.iter().filter(|operation| operation.access == Access::Write);
+        writes.filter(|write| write.server == worker && write.task == task).count()
     }
 
     /// Returns the map tasks whose call has returned, and the reduce tasks whose output exists.
@@ -91,9 +108,19 @@ pub(crate) async fn odd_job(cluster: Cluster) {
 }
 
 pub(crate) async fn parallel(cluster: Cluster) {
-    let world = start(&cluster, 8, 8, LONG_TASK);
+    let world = start(&cluster, 5, 4, LONG_TASK);
+    // The fifth map task is short, so three workers are told to wait just before the reduce tasks.
+    world.next(is_map).await;
+    sleep(MAX_IDLE_TIME).await;
+    world.task_time.set(SHORT_TASK / 3);
+    world.next(|_, step| matches!(step, Step::Computed(_)) && world.has_mapped_everything()).await;
+    world.task_time.set(LONG_TASK);
     world.finish().await;
+    check_promptness(&world);
+    check_parallelism(&world);
+}
 
+fn check_parallelism(world: &World) {
     let calls = &world.state.borrow().calls;
     let (maps, reduces) = calls.iter().partition(|call| matches!(call.task, Task::Map(_)));
     let phases: [(&str, Vec<&Call>); 2] = [("map", maps), ("reduce", reduces)];
@@ -105,7 +132,7 @@ pub(crate) async fn parallel(cluster: Cluster) {
             for call in calls.iter().take(4) {
                 violation = violation.shown_at(call.record, "");
             }
-            world.fail(PARALLELISM, violation);
+            world.fail(PARALLELISM, explain::with_returned_workers(world, violation));
         }
     }
 }
@@ -116,8 +143,29 @@ fn workers_at(calls: &[&Call], time: Duration) -> usize {
     running.map(|call| call.worker).collect::<BTreeSet<_>>().len()
 }
 
+/// Checks how long each call's task was waiting while its worker was idle.
+fn check_promptness(world: &World) {
+    let calls = &world.state.borrow().calls;
+    for (index, call) in calls.iter().enumerate() {
+        // A call has to wait for its worker, and a reduce task also for all map tasks.
+        let is_awaited = |other: &&Call| {
+            other.worker == call.worker || (call.key().is_some() && other.key().is_none())
+        };
+        let awaited = calls[..index].iter().filter(is_awaited);
+        let since = awaited.map(|other| other.ended.unwrap_or(call.began)).max();
+        let delay = call.began.saturating_sub(since.unwrap_or_default());
+        if delay > MAX_IDLE_TIME {
+            let Call { worker, task, record, .. } = call;
+            let seconds = delay.as_secs_f64();
+            let message = format!("{worker} was idle for {seconds:.1} s while {task} was waiting.");
+            world.fail(PROMPTNESS, Violation::new(message).shown_at(*record, "late"));
+        }
+    }
+}
+
 pub(crate) async fn once(cluster: Cluster) {
-    let world = start(&cluster, 12, 12, LONG_TASK);
+    // During the last map task, one worker is free to repeat it.
+    let world = start(&cluster, 13, 12, LONGEST_TASK);
     while world.next(is_call).await.is_some() {
         forbid_repetition(&world, ONCE, "although nothing had failed", |_| true);
     }
@@ -132,7 +180,7 @@ fn forbid_repetition(
 ) {
     let calls = &world.state.borrow().calls;
     let Some((second, earlier)) = calls.split_last() else { return };
-    let is_repeated = |call: &&Call| call.task == second.task && call.key() == second.key();
+    let is_repeated = |call: &&Call| call.task == second.task && call.arguments == second.arguments;
     let Some(first) = earlier.iter().filter(is_repeated).find(|call| is_final(call)) else {
         return;
     };
@@ -153,20 +201,31 @@ fn forbid_repetition(
 pub(crate) async fn idle_workers(cluster: Cluster) {
     let world = start(&cluster, 1, 1, LONG_TASK);
     world.next(is_map).await;
-    let before = cluster.sim.counters().rpcs;
-    sleep(LONG_TASK).await;
-
-    let calls = cluster.sim.counters().rpcs - before;
-    let limit = 4 * (MAX_CALLS_PER_S * LONG_TASK.as_secs() + 1);
-    let last = cluster.sim.recorder(COORDINATOR.into()).and_then(|recorder| recorder.last());
-    if let Some(last) = last.filter(|_| calls > limit) {
-        let message = format!(
-            "The servers made {calls} calls in the 2 s that the only map task took. The limit is \
-             {limit}."
-        );
-        world.fail(FEW_CALLS, Violation::new(message).shown_at(last, "the last of them"));
-    }
+    limit_calls(&world, "while the only map task was running").await;
     world.finish().await;
+    limit_calls(&world, "after `coordinator` had returned").await;
+}
+
+/// Counts the calls of the next two seconds in the network, where no server can hide them.
+async fn limit_calls(world: &World, situation: &str) {
+    let sim = &world.cluster.sim;
+    let before = sim.counters().rpcs;
+    sleep(2 * SECOND).await;
+    let calls = sim.counters().rpcs - before;
+
+    let workers = world.cluster.servers().split_off(1);
+    let limit = workers.len() as u64 * (2 * MAX_CALLS_PER_S + 1);
+    if calls > limit {
+        let message =
+            format!("The servers made {calls} calls in 2 s {situation}, but the limit is {limit}.");
+        let mut violation = Violation::new(message);
+        for server in [COORDINATOR, workers[0]] {
+            if let Some(last) = sim.recorder(server.into()).and_then(|recorder| recorder.last()) {
+                violation = violation.shown_at(last, "its last event in these 2 s");
+            }
+        }
+        world.fail(FEW_CALLS, violation);
+    }
 }
 
 pub(crate) async fn atomic_output(cluster: Cluster) {
@@ -179,7 +238,30 @@ pub(crate) async fn crash_in_map(cluster: Cluster) {
     let world = start(&cluster, 6, 3, SHORT_TASK);
     world.kill_at(is_map).await;
     world.kill_at(|_, step| step == Step::Writing).await;
+    // This one leaves only some of its task's files.
+    world.kill_at(|id, step| step == Step::Writing && world.files_written(id) > 1).await;
     world.finish().await;
+    check_retries(&world);
+}
+
+/// Checks how soon another worker began each call that a fault had interrupted at its start.
+fn check_retries(world: &World) {
+    let state = world.state.borrow();
+    for (&index, fault) in &state.interrupted {
+        let Call { worker, task, record, began, ended: None, .. } = state.calls[index] else {
+            continue;
+        };
+        let is_retry = |call: &&Call| call.task == task && call.worker != worker;
+        let Some(retry) = state.calls[index..].iter().find(is_retry) else { continue };
+        if retry.began - began > MAX_RETRY_TIME {
+            let message = format!(
+                "{worker} {fault} {task}, and no worker started it again for {:.0} s.",
+                (retry.began - began).as_secs_f64()
+            );
+            let violation = Violation::new(message).shown_at(record, "the first attempt");
+            world.fail(RETRY, violation.shown_at(retry.record, "the next attempt"));
+        }
+    }
 }
 
 pub(crate) async fn crash_in_reduce(cluster: Cluster) {
@@ -187,7 +269,10 @@ pub(crate) async fn crash_in_reduce(cluster: Cluster) {
     world.kill_at(is_reduce).await;
     world.kill_at(|_, step| step == Step::Writing).await;
     world.kill_at(|_, step| step == Step::Published).await;
+    // If workers clean up, this one leaves only some of its task's input files.
+    world.kill_at(|_, step| step == Step::Removed).await;
     world.finish().await;
+    check_retries(&world);
 }
 
 pub(crate) async fn restarts(cluster: Cluster) {
@@ -209,7 +294,10 @@ pub(crate) async fn lost_calls(cluster: Cluster) {
     let servers = cluster.servers();
     for is_wanted in [is_map, is_reduce] {
         cluster.sim.isolate(COORDINATOR, &servers);
-        sleep(6 * SECOND).await;
+        cluster.sim.links(&Link { failure_ns: NS_PER_MS..=2 * NS_PER_MS, ..Link::reliable() });
+        limit_calls(&world, "while every call failed at once").await;
+        cluster.sim.links(&Link::reliable());
+        sleep(4 * SECOND).await;
         cluster.sim.heal_all(&servers);
         world.next(is_wanted).await;
     }
@@ -223,7 +311,10 @@ pub(crate) async fn lost_calls(cluster: Cluster) {
 
 pub(crate) async fn repeated_calls(cluster: Cluster) {
     let world = start(&cluster, 6, 4, SECOND);
-    cluster.sim.links(&Link::reliable().duplicating(1_000));
+    // The copy arrives either while the first call's handler waits for the disk, or afterwards.
+    let max_delay_ms = if cluster.sim.seed().is_multiple_of(2) { 100 } else { 2 };
+    let link = Link { delay_ns: NS_PER_MS..=max_delay_ms * NS_PER_MS, ..Link::reliable() };
+    cluster.sim.links(&link.duplicating(1_000));
     finish_after_faults(&world).await;
 }
 
@@ -242,8 +333,16 @@ pub(crate) async fn late_reports(cluster: Cluster) {
 
     // If a late report counted for this task, the coordinator would no longer wait for it.
     world.kill_at(|_, step| step == Step::Calling(Task::Reduce(0))).await;
-    for worker in first.into_iter().chain(second) {
-        cluster.sim.resume(worker);
+    check_retries(&world);
+    let (Some(first), Some(second)) = (first, second) else { return };
+
+    // Only the workers that were given up can finish the job.
+    for server in cluster.servers() {
+        if server == first || server == second {
+            cluster.sim.resume(server);
+        } else if server != COORDINATOR {
+            cluster.kill(server);
+        }
     }
     world.finish().await;
 }
@@ -302,7 +401,8 @@ pub(crate) async fn coordinator_crash(cluster: Cluster) {
 async fn crash_coordinator(world: &World) -> Vec<Task> {
     sleep(5 * SECOND / 2).await;
     let finished = world.finished_tasks();
-    sleep(SECOND).await;
+    // A map task still has to write its files.
+    sleep(SECOND + 25 * WRITE_TIME).await;
     world.cluster.sim.crash(COORDINATOR.into());
     sleep(2 * SECOND).await;
     world.cluster.restart(COORDINATOR);

@@ -63,6 +63,8 @@ pub(crate) enum Step {
     Writing,
     /// An output file has appeared.
     Published,
+    /// A file has been removed.
+    Removed,
 }
 
 /// A call of `map` or `reduce`.
@@ -83,6 +85,26 @@ impl Call {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    FailedRead,
+    Write,
+    /// Another file has got this name.
+    Rename,
+    Remove,
+}
+
+/// Something that a server has done with a file.
+pub(crate) struct Operation {
+    pub(crate) server: Server,
+    pub(crate) access: Access,
+    pub(crate) file: String,
+    /// The task of the server's latest call.
+    pub(crate) task: Option<Task>,
+    pub(crate) record: Stamp,
+}
+
 pub(crate) struct File {
     pub(crate) pairs: Vec<KeyValue>,
     /// The write that has emptied the file, until it has completed.
@@ -96,12 +118,12 @@ pub(crate) struct State {
     pub(crate) calls: Vec<Call>,
     /// The partitions whose output has appeared.
     pub(crate) published: BTreeSet<usize>,
-    /// The servers whose function has returned since they started.
+    /// The workers that have returned before the job was done, and have done nothing since.
     pub(crate) returned: BTreeMap<Server, Stamp>,
     /// The calls whose tasks a story has interrupted, by index, and how.
     pub(crate) interrupted: BTreeMap<usize, &'static str>,
-    /// The latest read of each worker that found no file.
-    pub(crate) failed_reads: BTreeMap<Server, Stamp>,
+    pub(crate) operations: Vec<Operation>,
+    started_at: BTreeMap<Server, Duration>,
     steps: Vec<(Server, Step)>,
     written_bytes: usize,
     is_finished: bool,
@@ -111,7 +133,7 @@ pub(crate) struct World {
     pub(crate) cluster: Cluster,
     pub(crate) job: TestJob,
     /// How long a task's calls take in all.
-    task_time: Duration,
+    pub(crate) task_time: Cell<Duration>,
     /// Whether the test looks at output files before `coordinator` returns.
     pub(crate) watches_output: Cell<bool>,
     pub(crate) state: RefCell<State>,
@@ -123,7 +145,7 @@ impl World {
         let world = Rc::new(World {
             cluster: cluster.clone(),
             job,
-            task_time,
+            task_time: Cell::new(task_time),
             watches_output: Cell::new(false),
             state: RefCell::default(),
             changed: Notify::new(),
@@ -151,10 +173,22 @@ impl World {
         self.changed.notify_waiters();
     }
 
+    /// Remembers the operation that the running server has just recorded.
+    fn log(&self, server: Server, access: Access, file: &str) {
+        let (task, record) = (self.task_of(server), self.last_record());
+        let operation = Operation { server, access, file: file.to_owned(), task, record };
+        self.state.borrow_mut().operations.push(operation);
+    }
+
+    /// Returns the task of a worker's latest call.
+    pub(crate) fn task_of(&self, worker: Server) -> Option<Task> {
+        self.state.borrow().calls.iter().rfind(|call| call.worker == worker).map(|call| call.task)
+    }
+
     /// Returns the time that a job gets after a fault: enough to run its tasks one by one.
     fn time_limit(&self) -> Duration {
         let tasks = self.job.shape.inputs + self.job.shape.partitions;
-        PATIENCE + (self.task_time + Duration::from_secs(1)) * tasks as u32
+        PATIENCE + (self.task_time.get() + Duration::from_secs(1)) * tasks as u32
     }
 
     /// Waits for the next matching step, and returns its worker. Returns `None` if the job ends
@@ -203,9 +237,10 @@ impl World {
             self.fail(USAGE, Violation::new(message).shown_at(self.last_record(), ""));
             return std::future::pending().await;
         }
+        self.state.borrow_mut().returned.remove(&server);
         match request {
             Request::Shape => {
-                self.state.borrow_mut().returned.remove(&server);
+                self.state.borrow_mut().started_at.insert(server, self.now());
                 Response::Shape(self.job.shape)
             }
             Request::Map(input) => self.map(server, input).await,
@@ -250,7 +285,7 @@ impl World {
 
     async fn map(&self, worker: Server, input: usize) -> Response {
         info!(input, "Map begins");
-        self.compute(worker, Task::Map(input), None, self.task_time).await;
+        self.compute(worker, Task::Map(input), None, self.task_time.get()).await;
         info!(input, "Map ends");
         self.announce(worker, Step::Computed(Task::Map(input)));
         Response::Pairs(self.job.inputs[input].clone())
@@ -263,7 +298,7 @@ impl World {
         let partition = self.job.shape.partition_of(&key);
         let task = Task::Reduce(partition);
         let keys = self.job.keys_of(partition).count().max(1);
-        self.compute(worker, task, Some((key, values)), self.task_time / keys as u32).await;
+        self.compute(worker, task, Some((key, values)), self.task_time.get() / keys as u32).await;
 
         let state = self.state.borrow();
         let calls = state.calls.iter().filter(|call| call.worker == worker && call.task == task);
@@ -296,6 +331,7 @@ impl World {
 
     async fn write(&self, server: Server, name: &str, pairs: Vec<KeyValue>) -> Response {
         info!(file = name, pairs = pairs.len(), "Write begins");
+        self.log(server, Access::Write, name);
         let record = self.last_record();
         let empty = || File { pairs: Vec::new(), unfinished_write: Some(record) };
         let existing = self.state.borrow().files.get(name).cloned();
@@ -327,16 +363,19 @@ impl World {
         self.announce(server, Step::Reading);
         sleep(READ_TIME).await;
         let Some(file) = self.state.borrow().files.get(name).cloned() else {
-            info!(file = name, "Read finds no file");
-            self.state.borrow_mut().failed_reads.insert(server, self.last_record());
+            // Many workers panic here, so the event is all that their report shows.
+            let note = explain::unfinished_map(self).map(|cause| cause.message);
+            info!(file = name, note, "Read finds no file");
+            self.log(server, Access::FailedRead, name);
             return Response::NotFound;
         };
 
         let file = file.borrow();
         info!(file = name, pairs = file.pairs.len(), "Read");
+        self.log(server, Access::Read, name);
         if let Some(write) = file.unfinished_write {
             let action = format!("{server} read {name}");
-            self.fail(ATOMICITY, explain::incomplete(&action, self.last_record(), write));
+            self.fail(ATOMICITY, explain::incomplete(self, &action, write));
         }
         Response::Pairs(file.pairs.clone())
     }
@@ -347,13 +386,14 @@ impl World {
             return Response::NotFound;
         };
         info!(from, to, "Rename");
+        self.log(server, Access::Rename, to);
         let unfinished_write = file.borrow().unfinished_write;
         self.state.borrow_mut().files.insert(to.to_owned(), file);
 
         match unfinished_write {
             Some(write) if self.partition_of_output(to).is_some() => {
                 let action = format!("{server} renamed {from} to {to}");
-                self.fail(ATOMICITY, explain::incomplete(&action, self.last_record(), write));
+                self.fail(ATOMICITY, explain::incomplete(self, &action, write));
             }
             _ => self.check_output(server, to),
         }
@@ -363,21 +403,27 @@ impl World {
 
     fn remove(&self, server: Server, name: &str) -> Response {
         info!(file = name, "Remove");
+        self.log(server, Access::Remove, name);
         self.state.borrow_mut().files.remove(name);
         self.check_removal(server, name);
+        self.announce(server, Step::Removed);
         Response::Done
     }
 
     fn on_return(&self, server: Server) -> Response {
         info!("Returned");
         let record = self.last_record();
-        self.state.borrow_mut().returned.insert(server, record);
         if server == COORDINATOR {
             if let Some(violation) = explain::early_return(self, record) {
                 self.fail(COMPLETION, violation);
             }
             self.state.borrow_mut().is_finished = true;
             self.changed.notify_waiters();
+        } else if self.state.borrow().started_at.get(&server) != Some(&self.now())
+            && explain::missing_output(self).is_some()
+        {
+            // A worker that only serves calls returns at once.
+            self.state.borrow_mut().returned.insert(server, record);
         }
         Response::Done
     }
