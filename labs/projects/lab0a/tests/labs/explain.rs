@@ -97,11 +97,8 @@ impl<'a> Calls<'a> {
             format!("it was still waiting for its last call after {age:.1} s")
         } else {
             let failed = self.failed.iter().filter(is_within).count();
-            let sent = self.sent.iter().filter(is_within).count();
             let remark = if self.replies.is_empty() { ", and none had ever succeeded" } else { "" };
-            format!(
-                "in that time, it had called that peer {sent} times with {failed} failures{remark}"
-            )
+            format!("{failed} of its calls to that peer had failed in that time{remark}")
         };
         Violation::new(message).shown_at(call.at, "the last call")
     }

@@ -83,11 +83,15 @@ fn wrong_value(world: &World, name: &str, key: &str, value: &str) -> Violation {
     let worker = call.worker;
     let problem = format!(
         "{name} is wrong for {key:?}, because {worker} passed the value {source:?} to `reduce` {} \
-         times instead of {}",
-        count(values, source),
-        count(expected, source)
+         instead of {}",
+        times(count(values, source)),
+        times(count(expected, source))
     );
     with_cause(&problem, misread_file(world, worker)).shown_at(call.record, "wrong values")
+}
+
+fn times(count: usize) -> String {
+    if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }
 
 /// Returns the reads of a worker's latest reduce task, the last one first.
@@ -101,7 +105,7 @@ fn latest_reads(operations: &[Operation], worker: Server) -> Vec<&Operation> {
 fn misread_file(world: &World, worker: Server) -> Option<Violation> {
     let operations = &world.state.borrow().operations;
     let reads = latest_reads(operations, worker);
-    for read in &reads {
+    for read in reads.iter().rev() {
         let file = &read.file;
         let history: Vec<_> = operations.iter().filter(|other| other.file == *file).collect();
         let removal = history.iter().rfind(|other| other.access == Access::Remove);
@@ -116,7 +120,8 @@ fn misread_file(world: &World, worker: Server) -> Option<Violation> {
                 None => Violation::new(format!("{worker} went on although it did not find {file}")),
             }
         } else if let Some(twin) = twin {
-            Violation::new(format!("{worker} read {file} twice")).shown_at(twin.record, "read")
+            Violation::new(format!("{worker} read {file} twice"))
+                .shown_at(twin.record, "read again")
         } else if (0..world.job.shape.partitions).any(|partition| output_name(partition) == *file) {
             Violation::new(format!("{worker} read the output file {file}"))
         } else if let Some(cause) = overwritten(&history) {
@@ -186,7 +191,7 @@ pub(crate) fn early_return(world: &World, record: Stamp) -> Option<Violation> {
 
 /// Describes a job that has not finished in time.
 pub(crate) fn stuck(world: &World, waited: Duration) -> Violation {
-    let problem = format!("The job was still not finished after another {} s", waited.as_secs());
+    let problem = format!("The job did not finish within {} s", waited.as_secs());
     let violation = with_returned_workers(world, with_cause(&problem, Some(find_cause(world))));
     let coordinator = world.cluster.sim.recorder(COORDINATOR.into());
     match coordinator.and_then(|recorder| recorder.last()) {
@@ -247,7 +252,7 @@ fn abandoned(world: &World, task: Task) -> Option<Violation> {
     let index = state.calls.iter().rposition(|call| call.task == task)?;
     let Call { worker, record, ended, .. } = state.calls[index];
     let cause = match state.interrupted.get(&index) {
-        Some(fault) => format!("{worker} {fault} {task}, and no worker has started it again"),
+        Some(fault) => format!("no worker has run {task} since {worker} {fault} it"),
         None if ended.is_none() => format!("{worker} has not finished {task}"),
         None => return None,
     };

@@ -151,14 +151,19 @@ fn check_promptness(world: &World) {
         let is_awaited = |other: &&Call| {
             other.worker == call.worker || (call.key().is_some() && other.key().is_none())
         };
-        let awaited = calls[..index].iter().filter(is_awaited);
-        let since = awaited.map(|other| other.ended.unwrap_or(call.began)).max();
-        let delay = call.began.saturating_sub(since.unwrap_or_default());
+        let end_of = |other: &Call| other.ended.unwrap_or(call.began);
+        let awaited = calls[..index].iter().filter(is_awaited).max_by_key(|other| end_of(other));
+        let delay = call.began.saturating_sub(awaited.map_or(Duration::ZERO, end_of));
         if delay > MAX_IDLE_TIME {
             let Call { worker, task, record, .. } = call;
             let seconds = delay.as_secs_f64();
             let message = format!("{worker} was idle for {seconds:.1} s while {task} was waiting.");
-            world.fail(PROMPTNESS, Violation::new(message).shown_at(*record, "late"));
+            let mut violation = Violation::new(message);
+            if let Some(awaited) = awaited {
+                let note = format!("the wait began at {:.1} s", end_of(awaited).as_secs_f64());
+                violation = violation.shown_at(awaited.record, note);
+            }
+            world.fail(PROMPTNESS, violation.shown_at(*record, "late"));
         }
     }
 }

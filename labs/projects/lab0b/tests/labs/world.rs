@@ -363,9 +363,11 @@ impl World {
         self.announce(server, Step::Reading);
         sleep(READ_TIME).await;
         let Some(file) = self.state.borrow().files.get(name).cloned() else {
-            // Many workers panic here, so the event is all that their report shows.
-            let note = explain::unfinished_map(self).map(|cause| cause.message);
-            info!(file = name, note, "Read finds no file");
+            // Many workers panic here, and then their report shows only their own events.
+            if let Some(cause) = explain::unfinished_map(self) {
+                info!("Note: {}", cause.message);
+            }
+            info!(file = name, "Read finds no file");
             self.log(server, Access::FailedRead, name);
             return Response::NotFound;
         };
