@@ -10,6 +10,15 @@ const PAGE: &str = "labs/book/src/bugs.md";
 /// For each row of the page that names a rule or a test: the numbers of the mutants that have its
 /// bug, and the start of its first cell.
 const PROOFS: &str = "
+1650: One task calls the peers in turn
+1651: A call has no deadline
+1653: A suspected peer is no longer called
+1658: A reply does not reset the count
+1605: A worker returns when no task
+1600: A worker returns after one failed call
+1603: The coordinator counts reports
+1604: A report does not say which phase
+1622: Two attempts of a task share
 11: A candidate sets no election timer
 68: A server votes only if the candidate's log
 06: The vote from the previous term

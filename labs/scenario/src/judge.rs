@@ -200,6 +200,9 @@ fn from_abort(abort: &Abort) -> Failure {
     }
 }
 
+const BORROW_ADVICE: &str = "The location is the second borrow of a `RefCell`. The first may be in \
+                             a caller, or in another task that keeps it across an `.await`.";
+
 fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
     let time = seconds(t_ns);
     // A script drives its cores directly, outside of any node.
@@ -223,11 +226,16 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 "These are the last events{on_server} before the panic. A step of a Raft core that \
                  panics records none."
             );
-            vec![
+            let mut lines = vec![
                 ("panicked", format!("{context}: {message}")),
                 ("location", location.to_owned()),
-                ("before", caption),
-            ]
+            ];
+            if message.contains("already borrowed") || message.contains("already mutably borrowed")
+            {
+                lines.push(("maybe", BORROW_ADVICE.to_owned()));
+            }
+            lines.push(("before", caption));
+            lines
         }
     };
     Failure::new(CauseKind::Panic, lines, Focus::LastEvents(culprit))
