@@ -3,13 +3,14 @@
 //! Lines have the requested width, except that each column is at least eight characters wide.
 //! Colour is never the only cue: annotated rows start with `>`.
 
+use crate::overwrites::{Overwrite, Overwrites};
 use crate::phrase::phrase_within;
 use crate::read::NS_PER_LINE;
 use owo_colors::{AnsiColors, OwoColorize};
 use std::collections::BTreeMap;
 pub use tracecheck_judge::cells::wrap;
 use tracecheck_judge::placement::{Placement, placement};
-use tracecheck_schema::{Node, Record, Stamp};
+use tracecheck_schema::{Event, Node, Record, Stamp};
 
 /// Formatting options for columns.
 #[derive(Clone, Debug)]
@@ -38,7 +39,14 @@ const MIN_COLUMN_WIDTH: usize = 8;
 
 /// Formats records as columns of text, in the given order.
 pub fn columns(records: &[&Record], options: &ColumnOptions) -> String {
-    render(records, options, Margin::Seconds)
+    render(records, &BTreeMap::new(), options, Margin::Seconds)
+}
+
+/// Like [`columns`], for some records of `run`. The whole run shows which writes overwrite entries.
+pub fn columns_of_run(run: &[Record], records: &[&Record], options: &ColumnOptions) -> String {
+    let has_writes = records.iter().any(|record| matches!(record.event, Event::LogWrite { .. }));
+    let overwrites = if has_writes { Overwrites::of_run(run) } else { BTreeMap::new() };
+    render(records, &overwrites, options, Margin::Seconds)
 }
 
 /// What the first column shows.
@@ -49,7 +57,12 @@ pub(crate) enum Margin {
     Lines,
 }
 
-pub(crate) fn render(records: &[&Record], options: &ColumnOptions, margin: Margin) -> String {
+pub(crate) fn render(
+    records: &[&Record],
+    overwrites: &BTreeMap<Stamp, Overwrite>,
+    options: &ColumnOptions,
+    margin: Margin,
+) -> String {
     let nodes = options.nodes.clone().unwrap_or_else(|| nodes_of(records));
     let table = Table { margin, ..Table::new(nodes, options) };
     let mut out = String::new();
@@ -57,7 +70,7 @@ pub(crate) fn render(records: &[&Record], options: &ColumnOptions, margin: Margi
         table.head(&mut out);
     }
     for record in records {
-        table.row(record, &mut out);
+        table.row_with(record, overwrites.get(&record.at).copied(), &mut out);
     }
     out
 }
@@ -124,6 +137,11 @@ impl<'a> Table<'a> {
 
     /// Appends a record's row, or nothing if its node has no column.
     pub fn row(&self, record: &Record, out: &mut String) {
+        self.row_with(record, None, out);
+    }
+
+    /// Like [`Table::row`], for a record that may overwrite log entries.
+    pub fn row_with(&self, record: &Record, overwrite: Option<Overwrite>, out: &mut String) {
         let note = self.options.notes.get(&record.at);
         let marker = if note.is_some() { '>' } else { ' ' };
         let time = if self.margin == Margin::Lines {
@@ -133,7 +151,10 @@ impl<'a> Table<'a> {
         };
         let time = format!("{marker}{time:>w$} ", w = MARGIN - 2);
         let total_width = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
-        let mut text = phrase_within(record, self.cell);
+        let mut text = match overwrite {
+            Some(overwrite) => overwrite.phrase(record),
+            None => phrase_within(record, self.cell),
+        };
         let (column, width) = match placement(record) {
             Placement::Row => (None, total_width),
             Placement::Column(node) => match self.nodes.iter().position(|other| *other == node) {

@@ -1,9 +1,10 @@
 //! Formats a violation for the user: what happened, the rule, what should have happened, and the
 //! witnesses in columns.
 
-use crate::Violation;
 use crate::columns::{ColumnOptions, Margin, render, wrap};
+use crate::{Overwrite, Violation};
 use owo_colors::OwoColorize;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};
 
@@ -23,12 +24,13 @@ pub fn explain_violation_with<'a>(
     records: impl Fn(Stamp) -> Option<&'a Record>,
     options: &ColumnOptions,
 ) -> String {
-    explain_with_margin(v, records, options, Margin::Seconds)
+    explain_with_margin(v, records, &BTreeMap::new(), options, Margin::Seconds)
 }
 
 pub(crate) fn explain_with_margin<'a>(
     v: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,
+    overwrites: &BTreeMap<Stamp, Overwrite>,
     options: &ColumnOptions,
     margin: Margin,
 ) -> String {
@@ -59,7 +61,7 @@ pub(crate) fn explain_with_margin<'a>(
         let notes = annotated_witnesses.map(|witness| (witness.at, witness.note.clone())).collect();
         out.push('\n');
         let options = ColumnOptions { nodes: None, notes, ..options.clone() };
-        out.push_str(&render(&witnesses, &options, margin));
+        out.push_str(&render(&witnesses, overwrites, &options, margin));
     }
     for witness in v.witnesses.iter().filter(|witness| records(witness.at).is_none()) {
         let _ = writeln!(out, "  {}: {}", witness.at, witness.note);

@@ -14,12 +14,17 @@
 mod deprecated;
 mod explain;
 mod faults;
+mod fields;
 mod judge_text;
+mod messages;
 mod other_formats;
+mod overwrites;
 mod phrase;
 mod stopwatch;
+mod subjects;
 mod tracing_log;
 
+pub mod answers;
 #[doc(hidden)]
 pub mod cli;
 pub mod columns;
@@ -34,12 +39,14 @@ pub mod stats;
 pub mod story;
 pub mod view;
 
-pub use columns::{ColumnOptions, columns};
+pub use columns::{ColumnOptions, columns, columns_of_run};
 pub use explain::{explain_violation, explain_violation_with};
 pub use faults::describe_faults;
 pub use judge_text::judge_text;
+pub use overwrites::{Overwrite, Overwrites};
 pub use phrase::{is_rule_declaration, phrase};
 pub use stopwatch::Stopwatch;
+pub use subjects::{Subjects, term_of};
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
     End, Judge, LocatedViolation, NotChecked, Offline, Overall, RuleInfo, UnknownRule, Verdict,

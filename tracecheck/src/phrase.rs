@@ -375,7 +375,7 @@ fn format_indexes(entries: &[EntryId]) -> String {
 }
 
 /// Formats the indexes and terms of entries: `3–5 (t2)` or `3–5 (t1–t2)`.
-fn format_entries(entries: &[EntryId]) -> String {
+pub(crate) fn format_entries(entries: &[EntryId]) -> String {
     let term = |entry: Option<&EntryId>| entry.map_or(0, |EntryId(_, term, _)| *term);
     match (term(entries.first()), term(entries.last())) {
         (first, last) if first == last => format!("{} (t{first})", format_indexes(entries)),

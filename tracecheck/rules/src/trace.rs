@@ -11,7 +11,7 @@ use std::time::Duration;
 use tracecheck_judge::order::{Order, StampError};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_judge::{RuleInfo, Verdict, Witness};
-use tracecheck_schema::{self as schema, Fields, KitEvent, Node, Record, Server, Stamp};
+use tracecheck_schema::{self as schema, Action, Fields, KitEvent, Node, Record, Server, Stamp};
 
 /// The end of a simulated run, in which events no longer require others to follow. It is long
 /// enough for a call to time out.
@@ -217,7 +217,10 @@ impl<'a> Trace<'a> {
         let unused = known.iter().copied().filter(|name| !lookups.contains(*name)).collect();
         let missing = lookups.iter().filter(|name| !known.contains(name.as_str())).map(|name| {
             let other = similar(name, &unused);
-            let suggestion = suggest(other, &known, '"');
+            let suggestion = match other {
+                None if self.has_raft_without_leader() => "Raft never elected a leader.".to_owned(),
+                _ => suggest(other, &known, '"'),
+            };
             MissingEvent {
                 hint: format!("No event in the trace is named \"{name}\". {suggestion}"),
                 has_similar: other.is_some(),
@@ -225,6 +228,13 @@ impl<'a> Trace<'a> {
             }
         });
         (result, missing.min_by_key(|missing| (!missing.is_certain, !missing.has_similar)))
+    }
+
+    /// Whether the nodes run Raft, but none was ever elected. That explains a missing event better
+    /// than a typo does.
+    fn has_raft_without_leader(&self) -> bool {
+        self.records.iter().any(|record| record.state.is_some())
+            && self.records.iter().all(|record| record.event.action() != Action::CoordElected)
     }
 
     /// Converts the number of cases that a rule checked, or its violation, into a verdict.

@@ -7,13 +7,14 @@ use super::output::{Output, print_error};
 use super::runs::{self, Run};
 use super::verdict_table::{self, describe_coverage};
 use super::{Color, Status};
+use crate::answers::Inquiry;
 use crate::columns::Margin;
 use crate::explain::explain_with_margin;
 use crate::read::TRACING_KIT;
 use crate::schema::{Header, Record, Stamp};
 use crate::{
-    ColumnOptions, LocatedViolation, Overall, RuleInfo, Stopwatch, Verdict, Verdicts, Violation,
-    describe_faults,
+    ColumnOptions, LocatedViolation, Overall, Overwrite, Overwrites, RuleInfo, Stopwatch, Verdict,
+    Verdicts, Violation, describe_faults,
 };
 use clap::Parser;
 use serde_json::json;
@@ -80,6 +81,8 @@ struct Judgement {
     /// The records that demonstrate violations, with their locations. Empty for standard input,
     /// which cannot be read twice.
     witnesses: BTreeMap<Stamp, (Location, Record)>,
+    /// The entries that witnesses have overwritten.
+    overwrites: BTreeMap<Stamp, Overwrite>,
     /// See [`Checked::records`].
     project_records: Vec<Record>,
 }
@@ -186,12 +189,20 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     };
     report.notes = std::mem::take(&mut files.notes);
     report.problem = problem.map(|(message, _)| message);
-    let witnesses = find_witnesses(paths, merge, &verdicts);
+    let mut overwrites = BTreeMap::new();
+    let witnesses = find_witnesses(paths, merge, &verdicts, &mut overwrites);
     let mut stopwatch = Stopwatch::default();
     let project_records =
         project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
-    report.judgement =
-        Some(Judgement { header, records, verdicts, violations, witnesses, project_records });
+    report.judgement = Some(Judgement {
+        header,
+        records,
+        verdicts,
+        violations,
+        witnesses,
+        overwrites,
+        project_records,
+    });
     report
 }
 
@@ -200,6 +211,7 @@ fn find_witnesses(
     paths: &[String],
     merge: bool,
     verdicts: &Verdicts,
+    overwrites: &mut BTreeMap<Stamp, Overwrite>,
 ) -> BTreeMap<Stamp, (Location, Record)> {
     let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let stamps: BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
@@ -209,9 +221,12 @@ fn find_witnesses(
     }
     let Ok((_, mut files)) = open(paths, merge) else { return witnesses };
     let mut stopwatch = Stopwatch::default();
+    let mut logs = Overwrites::default();
     while let Some(Ok((location, record))) = files.next_record() {
         let record = stopwatch.convert(record);
+        let overwrite = logs.observe(&record);
         if stamps.contains(&record.at) {
+            overwrites.extend(overwrite.map(|overwrite| (record.at, overwrite)));
             witnesses.entry(record.at).or_insert((location, record));
         }
         if witnesses.len() == stamps.len() {
@@ -275,10 +290,15 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         let options =
             ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
         let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
-        out.text(&explain_with_margin(violation, lookup, &options, margin))?;
+        out.text(&explain_with_margin(violation, lookup, &judgement.overwrites, &options, margin))?;
         if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
             out.paragraph("  faults:   ", &faults)?;
         }
+    }
+    if let Some(text) = Inquiry::new(&judgement.header, &judgement.project_records).missing_leader()
+    {
+        out.line("")?;
+        out.paragraph("  election: ", &text)?;
     }
     out.line("")?;
     verdict_table::print(&judgement.verdicts, !judgement.project_records.is_empty(), out)

@@ -8,7 +8,6 @@ use crate::linear::{self, Budget, Explanation, History, orders};
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::Serialize;
-use tracecheck_judge::op_of;
 use tracecheck_schema::{Event, Op};
 
 /// The maximum number of search steps for ordering one key's operations.
@@ -21,8 +20,6 @@ pub(super) struct Clients {
     /// The operations in history order, each with the numbers of its Invoke and Return records.
     operations: Vec<(Op, u64, Option<u64>)>,
     indexes: FxHashMap<Op, usize>,
-    /// The operation in each log entry, by the entry's digest.
-    entries: FxHashMap<u64, Op>,
     /// The number of records seen so far.
     records: u64,
     /// Whether any record contradicts the others, for example a return without an invocation. If
@@ -80,6 +77,15 @@ pub(super) struct MentionedOperations {
 }
 
 impl MentionedOperations {
+    /// Returns the one-based number of a set of operations, or 0 if it is empty.
+    pub(super) fn operation_set(&mut self, ops: Vec<Op>) -> u32 {
+        if ops.is_empty() {
+            return 0;
+        }
+        let set = ops.into_iter().map(|op| self.operation_number(op)).collect();
+        u32::try_from(self.sets.insert_full(set).0 + 1).unwrap_or(0)
+    }
+
     fn operation_number(&mut self, op: Op) -> u32 {
         u32::try_from(self.operations.insert_full(op).0).unwrap_or(u32::MAX)
     }
@@ -89,9 +95,6 @@ impl Clients {
     pub(super) fn add(&mut self, event: &Event) {
         self.records += 1;
         match event {
-            Event::Executed { operation, op, .. } => {
-                self.entries.insert(*operation, *op);
-            }
             Event::Invoke { op, .. } if !self.is_inconsistent => {
                 self.indexes.insert(*op, self.operations.len());
                 self.operations.push((*op, self.records, None));
@@ -105,28 +108,6 @@ impl Clients {
             }
             _ => {}
         }
-    }
-
-    /// Returns the one-based number of the set of operations that an event refers to, or 0 if it
-    /// refers to none.
-    pub(super) fn operation_set(&self, event: &Event, mentioned: &mut MentionedOperations) -> u32 {
-        let mut ops: Vec<Op> = match event {
-            Event::AppendEntry { entries, .. } | Event::LogWrite { entries, .. } => {
-                entries.iter().filter_map(|entry| self.entries.get(&entry.2)).copied().collect()
-            }
-            Event::CoordCommit { operation, .. }
-            | Event::ServerCommit { operation, .. }
-            | Event::Apply { operation, .. } => {
-                self.entries.get(operation).copied().into_iter().collect()
-            }
-            other => op_of(other).into_iter().collect(),
-        };
-        if ops.is_empty() {
-            return 0;
-        }
-        ops.sort_unstable();
-        let set = ops.into_iter().map(|op| mentioned.operation_number(op)).collect();
-        u32::try_from(mentioned.sets.insert_full(set).0 + 1).unwrap_or(0)
     }
 
     /// Returns the client data for the referenced operations. `verdict` is the judge's

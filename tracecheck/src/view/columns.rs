@@ -3,12 +3,11 @@
 //! Phrases, fields and states repeat often, so each is stored once and the columns contain its
 //! number.
 
-use super::clients::{Clients, MentionedOperations};
-use super::messages::Heartbeats;
-use crate::phrase::phrase;
+use super::clients::MentionedOperations;
+use crate::answers::Inquiry;
+use crate::fields;
 use indexmap::IndexSet;
-use rustc_hash::{FxBuildHasher, FxHashMap};
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use rustc_hash::FxBuildHasher;
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -128,32 +127,17 @@ pub(super) struct Columns {
     jumps: Vec<(usize, u32, u64)>,
 }
 
-/// Returns the index of each record's cause, if it is among these records.
-pub(super) fn causes(records: &[Record]) -> Vec<Option<usize>> {
-    let mut indexes: FxHashMap<Stamp, usize> = FxHashMap::default();
-    let cause = |(index, record): (usize, &Record)| {
-        indexes.insert(record.at, index);
-        // The cause of a server's answer only marks the time of the request.
-        let is_marker = |cause: &Stamp| record.state.is_some() && cause.node == record.at.node;
-        let cause = record.cause.filter(|cause| !is_marker(cause));
-        cause.and_then(|cause| indexes.get(&cause)).copied().filter(|cause| *cause < index)
-    };
-    records.iter().enumerate().map(cause).collect()
-}
-
 impl Columns {
     pub(super) fn new(
         records: &[Record],
-        causes: &[Option<usize>],
+        inquiry: &Inquiry<'_>,
         nodes: &Nodes,
-        (clients, mentioned): (&Clients, &mut MentionedOperations),
+        mentioned: &mut MentionedOperations,
     ) -> Columns {
         let mut columns = Columns::default();
-        let mut heartbeats = Heartbeats::default();
-        let mut marks = vec![false; records.len()];
         let mut last = BTreeMap::new();
         let mut now = 0;
-        for (index, (record, cause)) in records.iter().zip(causes).enumerate() {
+        for (index, (record, cause)) in records.iter().zip(&inquiry.causes).enumerate() {
             let Stamp { node, inc, seq } = record.at;
             let lane = match placement(record) {
                 Placement::Column(node) => nodes.lane(node),
@@ -163,19 +147,18 @@ impl Columns {
             columns.time.push(record.t_ns.cast_signed().wrapping_sub(now));
             now = record.t_ns.cast_signed();
             columns.action.push(record.event.action() as u8);
-            columns.phrase.push(columns.phrases.intern(phrase(record)));
-            columns.body.push(columns.bodies.intern(fields(record)));
+            columns.phrase.push(columns.phrases.intern(inquiry.phrase(index)));
+            columns.body.push(columns.bodies.intern(format_body(record, inquiry)));
             let state_id = record.state.map(|state| columns.beliefs.intern(state.into()) + 1);
             columns.belief.push(state_id.unwrap_or(0));
             let distance = cause.map_or(0, |cause| index - cause);
             columns.cause.push(u32::try_from(distance).unwrap_or(0));
-            columns.about.push(clients.operation_set(&record.event, mentioned));
-            heartbeats.mark(index, record, *cause, &mut marks);
+            columns.about.push(mentioned.operation_set(inquiry.subjects.ops(&record.event)));
             if last.insert(node, (inc, seq)) != Some((inc, seq.wrapping_sub(1))) {
                 columns.jumps.push((index, inc, seq));
             }
         }
-        columns.heartbeat = marks.into_iter().map(u8::from).collect();
+        columns.heartbeat = inquiry.heartbeats().into_iter().map(u8::from).collect();
         columns
     }
 
@@ -185,34 +168,10 @@ impl Columns {
     }
 }
 
-/// Returns the fields of a record's body, one per line: the name, a tab, and the value as JSON.
-fn fields(record: &Record) -> String {
-    let mut body = Vec::new();
-    let written = record.event.write_body(&mut body);
-    written
-        .and_then(|()| serde_json::from_slice::<Fields>(&body))
-        .map_or(String::new(), |fields| fields.0)
-}
-
-struct Fields(String);
-
-impl<'de> Deserialize<'de> for Fields {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct FieldsVisitor;
-        impl<'de> Visitor<'de> for FieldsVisitor {
-            type Value = Fields;
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("an object")
-            }
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields, A::Error> {
-                let mut lines = String::new();
-                while let Some((name, value)) = map.next_entry::<String, serde_json::Value>()? {
-                    let separator = if lines.is_empty() { "" } else { "\n" };
-                    lines += &format!("{separator}{name}\t{value}");
-                }
-                Ok(Fields(lines))
-            }
-        }
-        deserializer.deserialize_map(FieldsVisitor)
-    }
+/// Returns the fields of a record's body, one per line: the name, a tab, and the value.
+fn format_body(record: &Record, inquiry: &Inquiry<'_>) -> String {
+    let fields = fields::describe(&record.event, &inquiry.subjects);
+    let lines: Vec<String> =
+        fields.iter().map(|(name, value)| format!("{name}\t{value}")).collect();
+    lines.join("\n")
 }

@@ -1,18 +1,20 @@
 //! A page's data, as a single JSON object.
 
 use super::View;
+use super::answers::AnswerData;
 use super::clients::{ClientData, MentionedOperations};
-use super::columns::{Columns, Nodes, causes};
-use super::faults::FaultPeriod;
+use super::columns::{Columns, Nodes};
 use super::logs::Change;
-use super::messages::{LostMessage, lost_messages};
 use super::protocol;
 use super::shards::ShardData;
 use super::summary::Summary;
+use crate::answers::Inquiry;
+use crate::answers::fault_periods::FaultPeriod;
+use crate::messages::LostMessage;
 use crate::story::shard_of_failure;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracecheck_schema::{Action, Durability, Index, Node, Record, Term};
+use tracecheck_schema::{Action, Durability, Index, Node, Record, Term, Trace};
 
 /// A page's data. The page must not trust the strings in it, because a trace can come from any
 /// source.
@@ -39,6 +41,9 @@ pub(super) struct Data {
     lines: bool,
     verdict: Summary,
     actions: Vec<(&'static str, &'static str)>,
+    /// The name and the meaning of each family of events.
+    families: Vec<(&'static str, &'static str)>,
+    answers: AnswerData,
     records: Columns,
     /// Messages that never arrived: the index of the send record, the index of the loss record, and
     /// the receiver's lane.
@@ -73,33 +78,35 @@ impl Data {
             shards,
             options,
             names,
+            comparison,
             ..
         } = view;
         let records: Vec<Record> = records.into();
         let nodes = Nodes::new(&records, &header.servers);
         for (index, record) in records.iter().enumerate() {
-            servers.add(index, record);
+            servers.logs.add(index, record);
         }
-        let causes = causes(&records);
+        let inquiry = Inquiry::after(servers.background, &header, &records, options.lines);
         let mut mentioned = MentionedOperations::default();
-        let mut columns = Columns::new(&records, &causes, &nodes, (&clients, &mut mentioned));
+        let mut columns = Columns::new(&records, &inquiry, &nodes, &mut mentioned);
         let lost_row = |message: &LostMessage| (message.sent, message.lost, nodes.lane(message.to));
         let before = nodes.lanes.iter().map(|node| servers.states.get(node));
         let before = before.map(|state| state.map_or(0, |state| columns.belief(*state))).collect();
         let (mut logs, runs) = servers.logs.finish();
         let take_log =
             |node: &Node| node.server().and_then(|server| logs.remove(&server)).unwrap_or_default();
-        let fault_row = |period: FaultPeriod| Some((nodes.lane(period.server.into())?, period));
+        let fault_row =
+            |period: &FaultPeriod| Some((nodes.lane(period.server.into())?, period.clone()));
         let focus = violations
             .first()
             .and_then(|first| shard_of_failure(&records, &first.witnesses, &first.sentence));
         Data {
             shards: shards.data(&nodes, (left_out.0, records.len() as u64), focus),
             file: file.to_owned(),
-            run: header.run.name,
+            run: header.run.name.clone(),
             // A string, because seeds can exceed JavaScript's safe integer range.
             seed: has_seed.then(|| header.run.seed.to_string()),
-            kit: header.kit,
+            kit: header.kit.clone(),
             disks: header.durability == Durability::Real,
             scripted: header
                 .scripted
@@ -115,13 +122,15 @@ impl Data {
                 .iter()
                 .map(|action| (action.name(), action.trace().name()))
                 .collect(),
-            gone: lost_messages(&records, &causes).iter().map(lost_row).collect(),
+            families: Trace::ALL.iter().map(|family| (family.name(), family.contents())).collect(),
+            answers: AnswerData::new(&inquiry, &records, comparison),
+            gone: inquiry.lost_messages.iter().map(lost_row).collect(),
             before,
             spans: protocol::outermost_spans(&records),
             published: protocol::published_fields(&records),
             logs: nodes.lanes.iter().map(take_log).collect(),
             runs,
-            faults: servers.faults.finish().into_iter().filter_map(fault_row).collect(),
+            faults: inquiry.faults.iter().filter_map(fault_row).collect(),
             clients: clients.data(
                 mentioned,
                 verdicts.get("K6"),

@@ -4,14 +4,12 @@
 //! log with a million entries or an extremely high index needs only a few numbers. Each change
 //! holds the complete state of the log, so the page can look it up without replaying anything.
 
+use crate::overwrites::{LogTerms, Runs};
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracecheck_schema::{EntryId, Event, Index, Record, Server, Term};
-
-/// The first index of each run and its term, which is 0 if the trace does not show it.
-type Runs = Vec<(Index, Term)>;
+use tracecheck_schema::{Event, Index, Record, Server};
 
 /// The logs of all servers.
 #[derive(Default)]
@@ -23,8 +21,7 @@ pub(super) struct Logs {
 /// One server's log and its changes.
 #[derive(Default)]
 struct Log {
-    runs: Runs,
-    last: Index,
+    terms: LogTerms,
     /// The last index covered by the latest snapshot; 0 if there is none.
     snapshot: Index,
     applied: Index,
@@ -40,57 +37,22 @@ struct Log {
 pub(super) struct Change(usize, Index, Index, Index, Index, usize);
 
 impl Log {
-    fn term_at(&self, index: Index) -> Option<Term> {
-        let run = self.runs.iter().rev().find(|(first, _)| *first <= index);
-        run.filter(|_| index <= self.last).map(|(_, term)| *term)
-    }
-
-    /// Replaces the log with these entries, starting at index `from`.
-    fn write(&mut self, from: Index, entries: &[EntryId]) {
-        let from = from.max(1);
-        let prev_index = from - 1;
-        if prev_index > self.last {
-            self.runs.push((self.last + 1, 0));
-        }
-        while self.runs.pop_if(|(first, _)| *first >= from).is_some() {}
-        self.last = prev_index;
-        self.durable = self.durable.min(prev_index);
-        for EntryId(_, term, _) in entries {
-            self.last = self.last.saturating_add(1);
-            if self.runs.last().is_none_or(|(_, last)| last != term) {
-                self.runs.push((self.last, *term));
-            }
-        }
-    }
-
-    /// Installs a snapshot, discarding the log if the two do not match.
-    fn install(&mut self, index: Index, term: Term) {
-        if self.term_at(index) != Some(term) {
-            (self.runs, self.last) = (Vec::new(), index);
-        }
-        self.snapshot = self.snapshot.max(index);
-    }
-
     /// Applies an event. Returns `false` if this changes nothing on the page.
     fn add(&mut self, record: &Record) -> bool {
+        self.terms.observe(record);
         match &record.event {
             Event::ServerStart { .. } => {
-                let changes = std::mem::take(&mut self.changes);
-                *self = Log { changes, ..Log::default() };
-                // If there are entries on disk, the next record contains them.
-                if let Some(state) = record.state.filter(|state| state.last_index > 0) {
-                    (self.last, self.durable) = (state.last_index, state.last_index);
-                    self.runs = vec![(1, 0)];
-                }
+                self.snapshot = 0;
+                self.applied = 0;
+                self.durable = self.terms.last;
             }
-            Event::Restored { snap_index, entries, .. } => {
-                (self.runs, self.last, self.snapshot) = (Vec::new(), *snap_index, *snap_index);
-                self.write(snap_index.saturating_add(1), entries);
-                self.durable = self.last;
+            Event::Restored { snap_index, .. } => {
+                self.snapshot = *snap_index;
+                self.durable = self.terms.last;
             }
             Event::LogWrite { from: 0, .. } => return false,
-            Event::LogWrite { from, entries, .. } => self.write(*from, entries),
-            Event::SnapshotWrite { index, term, .. } => self.install(*index, *term),
+            Event::LogWrite { from, .. } => self.durable = self.durable.min(from - 1),
+            Event::SnapshotWrite { index, .. } => self.snapshot = self.snapshot.max(*index),
             Event::SnapshotInstalled { index, .. } | Event::Apply { index, .. } => {
                 self.applied = *index
             }
@@ -109,11 +71,11 @@ impl Logs {
         if !log.add(record) {
             return;
         }
-        let runs = match self.runs.get_index_of(&log.runs) {
+        let runs = match self.runs.get_index_of(&log.terms.runs) {
             Some(index) => index,
-            None => self.runs.insert_full(log.runs.clone()).0,
+            None => self.runs.insert_full(log.terms.runs.clone()).0,
         };
-        let change = Change(index, log.last, log.snapshot, log.applied, log.durable, runs);
+        let change = Change(index, log.terms.last, log.snapshot, log.applied, log.durable, runs);
         match log.changes.last_mut().filter(|last| last.0 == index) {
             Some(last) => *last = change,
             None => log.changes.push(change),

@@ -1,5 +1,5 @@
-//! Creates a web page from a run, with lanes, messages, and the state of every server at any
-//! moment.
+//! Creates a web page from a run, with a summary, the [answers](crate::answers), lanes, messages,
+//! and the state of every server at any moment.
 //!
 //! The page is a single file that works offline. The same records produce the same bytes, trace
 //! content is never interpreted as markup or code, and the page says what it omits. The verdicts
@@ -14,22 +14,21 @@
 //! a 6.5 MB page that loads in 1.0 s. When scrolling and zooming with one row per record, the
 //! median frame time is 17 ms (the display's refresh interval) and the 95th percentile is 34 ms.
 
+mod answers;
 mod clients;
 mod columns;
 mod data;
-mod faults;
 pub mod history;
 mod logs;
-mod messages;
 pub mod page;
 mod protocol;
 mod shards;
 mod summary;
 
+use crate::answers::{Background, Comparison};
 use crate::read::{NS_PER_LINE, TRACING_KIT};
 use crate::{Stopwatch, Verdicts, Violation, is_rule_declaration};
 use clients::Clients;
-use faults::Faults;
 use logs::Logs;
 use shards::ShardChanges;
 use std::collections::{BTreeMap, VecDeque};
@@ -81,24 +80,16 @@ pub struct View {
     shards: ShardChanges,
     /// The original names of the nodes of a DistributedClocks log.
     names: BTreeMap<Node, String>,
+    comparison: Option<Comparison>,
 }
 
-/// The logs and faults of all servers: their state at the first record on the page, and the changes
-/// after it.
+/// What the records before the page have left behind. They all have index 0, so only the last
+/// change is kept.
 struct Servers {
     logs: Logs,
-    faults: Faults,
-    /// The state of each server before that record.
+    background: Background,
+    /// The state of each server before the first record on the page.
     states: BTreeMap<Node, State>,
-}
-
-impl Servers {
-    /// Adds the record at this index on the page. All records before the page have index 0, so only
-    /// the last change is kept.
-    fn add(&mut self, index: usize, record: &Record) {
-        self.logs.add(index, record);
-        self.faults.add(index, record);
-    }
 }
 
 impl View {
@@ -113,7 +104,7 @@ impl View {
         let awaited_record = first.map(|witness| witness.at).filter(|_| options.from.is_none());
         let options = Options { lines: options.lines || header.kit == TRACING_KIT, ..options };
         let logs = Logs::default();
-        let faults = Faults::new(&header.servers);
+        let background = Background::new(header);
         View {
             header: header.clone(),
             verdicts,
@@ -123,11 +114,25 @@ impl View {
             awaited_record,
             records: VecDeque::new(),
             left_out: (0, 0),
-            servers: Servers { logs, faults, states: BTreeMap::new() },
+            servers: Servers { logs, background, states: BTreeMap::new() },
             clients: Clients::default(),
             shards: ShardChanges::default(),
             names: BTreeMap::new(),
+            comparison: None,
         }
+    }
+
+    /// Opens the page at the first difference from an earlier run, unless a start was chosen. Call
+    /// this before adding records.
+    #[must_use]
+    pub fn comparing(mut self, comparison: Option<Comparison>) -> View {
+        if let Some(Comparison { continuations: Some([_, own]), .. }) = &comparison
+            && let Some(first) = own.lines.first()
+            && self.options.from.is_none()
+        {
+            self.awaited_record = Some(first.at);
+        }
+        View { comparison, ..self }
     }
 
     /// Adds the next record.
@@ -150,6 +155,8 @@ impl View {
             record.t_ns /= NS_PER_LINE;
         }
         if self.records.len() >= limit && self.awaited_record.is_none() {
+            // An entry on the page may be executed only later.
+            self.servers.background.subjects.observe(&record.event);
             self.left_out.1 += 1;
             return;
         }
@@ -168,7 +175,8 @@ impl View {
 
     fn omit(&mut self, record: &Record) {
         self.left_out.0 += 1;
-        self.servers.add(0, record);
+        self.servers.logs.add(0, record);
+        self.servers.background.add(0, record);
         if let Some(state) = record.state {
             self.servers.states.insert(record.at.node, state);
         }

@@ -26,6 +26,10 @@ const SCRIPT: &str = concat!(
     include_str!("page/events.js"),
     include_str!("page/panels.js"),
     include_str!("page/shards.js"),
+    include_str!("page/answers.js"),
+    include_str!("page/timeline.js"),
+    include_str!("page/find.js"),
+    include_str!("page/address.js"),
     include_str!("page/main.js"),
     include_str!("page/input.js"),
 );

@@ -7,7 +7,7 @@ use tracecheck::read::Reader;
 use tracecheck::reference::{self, Entry};
 use tracecheck::schema::{Action, Node, Record, Stamp, Trace};
 use tracecheck::{ColumnOptions, RuleInfo, UnknownRule, Verdict, Violation};
-use tracecheck::{columns, escape_control, judge_text, rules};
+use tracecheck::{columns_of_run, escape_control, judge_text, rules};
 
 /// Returns the end of the program's help text.
 pub(crate) fn describe_families() -> String {
@@ -159,5 +159,5 @@ fn format_example(text: &str, violation: &Violation, out: &Output) -> anyhow::Re
     let mut nodes: Vec<Node> = clients.collect::<BTreeSet<_>>().into_iter().collect();
     nodes.extend(header.servers.iter().map(|server| Node::from(*server)));
     let options = ColumnOptions { color: out.color, width: out.width, nodes: Some(nodes), notes };
-    Ok(columns(&records.iter().collect::<Vec<_>>(), &options))
+    Ok(columns_of_run(&records, &records.iter().collect::<Vec<_>>(), &options))
 }

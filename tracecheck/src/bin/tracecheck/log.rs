@@ -3,13 +3,14 @@
 use crate::Status;
 use crate::files::Files;
 use crate::output::{Output, print_error};
-use crate::trace::find_outages;
+use crate::questions::parse_op;
+use crate::trace::read_ahead;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::columns::Table;
-use tracecheck::outages::Outage;
+use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::TRACING_KIT;
-use tracecheck::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
-use tracecheck::{ColumnOptions, Stopwatch, is_rule_declaration};
+use tracecheck::schema::{Event, Index, Kind, Node, Op, Record, Says, Server, Term};
+use tracecheck::{ColumnOptions, Overwrites, Stopwatch, Subjects, is_rule_declaration, term_of};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -24,6 +25,15 @@ pub(crate) struct Args {
     #[arg(long, value_delimiter = ',', value_name = "TRACES",
           value_parser = ["strace", "ctrace", "etrace", "ltrace", "ktrace", "ntrace", "utrace"])]
     trace: Vec<String>,
+    /// Show only the events of these operations and of their log entries, for example `c2/7`.
+    #[arg(long, value_delimiter = ',', value_name = "OPERATIONS", value_parser = parse_op)]
+    op: Vec<Op>,
+    /// Show only the events of operations on this key.
+    #[arg(long)]
+    key: Option<String>,
+    /// Show only the events of these terms, for example `3,4`.
+    #[arg(long, value_delimiter = ',', value_name = "TERMS")]
+    term: Vec<Term>,
     /// Start at this time since the start of the run, or at this line of a DistributedClocks log.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
@@ -52,6 +62,14 @@ struct Filter<'a> {
     /// Each server's last acknowledgement, which a heartbeat reply repeats.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
     hidden: u64,
+    /// Empty unless operations are selected.
+    subjects: Subjects,
+}
+
+impl Args {
+    fn selects_operations(&self) -> bool {
+        !self.op.is_empty() || self.key.is_some()
+    }
 }
 
 impl Filter<'_> {
@@ -71,11 +89,32 @@ impl Filter<'_> {
         if !(selected && is_in_time_range && involved_nodes) || is_rule_declaration(record) {
             return false;
         }
+        if !self.is_in_term(record) || !self.is_about_operation(&record.event) {
+            return false;
+        }
         if *all || !self.is_heartbeat(record) {
             return true;
         }
         self.hidden += 1;
         false
+    }
+
+    fn is_in_term(&self, record: &Record) -> bool {
+        let terms = &self.args.term;
+        terms.is_empty() || term_of(record).is_some_and(|term| terms.contains(&term))
+    }
+
+    fn is_about_operation(&mut self, event: &Event) -> bool {
+        if !self.args.selects_operations() {
+            return true;
+        }
+        // A pipe has not been read in advance.
+        self.subjects.observe(event);
+        self.subjects.ops(event).into_iter().any(|op| {
+            let key = self.subjects.call(op).map(|call| call.key());
+            (self.args.op.is_empty() || self.args.op.contains(&op))
+                && (self.args.key.is_none() || self.args.key.as_deref() == key)
+        })
     }
 
     fn includes(&self, server: Server) -> bool {
@@ -124,11 +163,23 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         nodes: nodes.iter().copied().collect(),
         confirmed: BTreeMap::new(),
         hidden: 0,
+        subjects: Subjects::default(),
     };
     let table = Table::new(nodes, &options);
     let table = if args.node.is_empty() { table.with_clients_across() } else { table };
     let table = if header.kit == TRACING_KIT { table.with_line_numbers() } else { table };
-    let outages = find_outages(&args.files);
+
+    let mut outages = Outages::default();
+    read_ahead(&args.files, |record| {
+        outages.observe(&record);
+        if args.selects_operations() {
+            filter.subjects.observe(&record.event);
+        }
+    });
+    let outages = outages.finish();
+
+    let mut logs = Overwrites::default();
+    let mut is_empty = true;
     let mut text = String::new();
     table.head(&mut text);
     let mut stopwatch = Stopwatch::default();
@@ -139,8 +190,10 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
                 let outage = outages.get(&record.at).map(Outage::record);
                 for record in std::iter::once(record).chain(outage) {
                     let record = stopwatch.convert(record);
+                    let overwrite = logs.observe(&record);
                     if filter.should_show(&record, &stopwatch) {
-                        table.row(&record, &mut text);
+                        is_empty = false;
+                        table.row_with(&record, overwrite, &mut text);
                     }
                 }
             }
@@ -158,6 +211,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     out.text(&text)?;
     for note in &files.notes {
         print_error(note);
+    }
+    if is_empty && (args.selects_operations() || !args.term.is_empty()) {
+        out.line("(no event matches; `tracecheck summary` lists the terms and operations)")?;
     }
     if filter.hidden > 0 {
         out.line(&format!(

@@ -1,5 +1,6 @@
-//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `shard`, `stats`,
-//! `export`, `rules`, `events`, `explain` and `schema`.
+//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `summary`,
+//! `elections`, `operation`, `diff`, `shard`, `stats`, `export`, `rules`, `events`, `explain` and
+//! `schema`.
 //!
 //! Exit codes: 0 if every rule held; 1 if a rule was violated; 2 if an input could not be read or
 //! the usage is invalid; 3 if the verdict is unknown. With several files, the worst result
@@ -8,6 +9,7 @@
 mod explain;
 mod linearizable;
 mod log;
+mod questions;
 mod shard;
 mod stats;
 mod trace;
@@ -47,8 +49,8 @@ enum Command {
     /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2
     /// unreadable input, 3 truncated trace.
     ///
-    /// If a rule is violated, the page opens at the violation and its witnesses. The page is a
-    /// single file and works offline.
+    /// If a rule is violated, the page opens at the violation and its witnesses, and otherwise at a
+    /// summary. The page is a single file and works offline.
     View(view::Args),
     /// Judge whether a history is linearizable. Exit codes: 0 yes, 1 no, 2 unreadable input, 3
     /// unknown.
@@ -61,6 +63,18 @@ enum Command {
     Linearizable(linearizable::Args),
     /// Show a trace as a table with one column per server.
     Log(log::Args),
+    /// Summarize a run: its leaders, faults and operations. Exit codes: 0 success, 2 unreadable
+    /// input, 3 truncated trace.
+    Summary(questions::SummaryArgs),
+    /// Explain each attempt to become the leader: who granted, who refused, and what was lost or
+    /// late. Exit codes: as for `summary`.
+    Elections(questions::ElectionsArgs),
+    /// Follow one operation: its attempts, its log entry and its replies. Exit codes: as for
+    /// `summary`.
+    Operation(questions::OperationArgs),
+    /// Show where two runs of one seed first differ, and how each goes on. Exit codes: 0 same, 1
+    /// different, 2 unreadable input, 3 truncated trace.
+    Diff(questions::DiffArgs),
     /// Show the story of one shard across all groups: its owners, its moves and the requests for
     /// it.
     Shard(shard::Args),
@@ -97,6 +111,10 @@ fn main() -> ExitCode {
         Command::View(args) => view::run(args, &mut out),
         Command::Linearizable(args) => linearizable::run(args, &mut out),
         Command::Log(args) => log::run(args, &mut out),
+        Command::Summary(args) => questions::summary(args, &mut out),
+        Command::Elections(args) => questions::elections(args, &mut out),
+        Command::Operation(args) => questions::operation(args, &mut out),
+        Command::Diff(args) => questions::diff(args, &mut out),
         Command::Shard(args) => shard::run(args, &mut out),
         Command::Stats(args) => stats::run(args, &mut out),
         Command::Export(args) => view::export(args, &mut out),

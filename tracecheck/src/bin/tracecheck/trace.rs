@@ -5,14 +5,13 @@ use crate::Status;
 use crate::files::{Files, InputError, input_error};
 use crate::input;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io::{BufRead, Cursor, Read};
 use std::path::Path;
 use tracecheck::cli::checker::Checker;
 use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::Reader;
-use tracecheck::schema::{Header, Record, Stamp};
+use tracecheck::schema::{Header, Record};
 use tracecheck::sequence::Sequencer;
 
 /// A single file, or the per-process files of one run.
@@ -166,13 +165,12 @@ impl<'a> Trace<'a> {
     }
 }
 
-/// Reads a run for its outages. Finds none in a pipe, which cannot be read a second time.
-pub(crate) fn find_outages(paths: &[String]) -> BTreeMap<Stamp, Outage> {
-    let mut outages = Outages::default();
+/// Reads a run in advance, for what only later records show. Reads nothing from a pipe, which
+/// cannot be read a second time.
+pub(crate) fn read_ahead(paths: &[String], on_record: impl FnMut(Record)) {
     if paths.iter().all(|path| path != "-" && Path::new(path).is_file())
         && let Ok((_, mut files)) = Files::of_run(paths)
     {
-        files.in_causal_order().flatten().for_each(|record| outages.observe(&record));
+        files.in_causal_order().flatten().for_each(on_record);
     }
-    outages.finish()
 }

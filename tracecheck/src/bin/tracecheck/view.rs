@@ -6,11 +6,13 @@ use crate::files::InputError;
 use crate::input::name_of_run;
 use crate::log::parse_time;
 use crate::output::{Output, print_error};
+use crate::questions::{CONTINUATION_EVENTS, Run};
 use crate::trace::Trace;
 use anyhow::{Context, bail};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
+use tracecheck::answers::Comparison;
 use tracecheck::cli::checker::Checked;
 use tracecheck::linear::formats::Loaded;
 use tracecheck::otlp::Spans;
@@ -37,6 +39,9 @@ pub(crate) struct Args {
     /// Maximum number of events on the page; values far above the default slow down the browser.
     #[arg(long, value_name = "EVENTS", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
+    /// Trace of an earlier run of the same seed; open the page at the first difference from it.
+    #[arg(long, value_name = "BEFORE")]
+    compare: Option<String>,
 }
 
 #[derive(clap::Args)]
@@ -62,7 +67,11 @@ enum ExportFormat {
 }
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
-    let target = output_path(&args.files, args.output.as_deref(), "html")?;
+    let inputs: Vec<String> = args.files.iter().chain(&args.compare).cloned().collect();
+    if args.compare.is_some() && inputs.iter().any(|path| path == "-") {
+        bail!("cannot compare a trace from standard input; save it to a file first");
+    }
+    let target = output_path(&inputs, args.output.as_deref(), "html")?;
     let (page, verdicts, truncation) = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
@@ -101,11 +110,18 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputError> {
     let trace = Trace::new(&args.files)?;
     let options = Options { limit: args.limit as usize, from: args.from, lines: false };
+    let comparison = match &args.compare {
+        Some(path) => {
+            let earlier = Run::load(std::slice::from_ref(path))?;
+            Some(Run::load(&args.files)?.compare(&earlier, CONTINUATION_EVENTS))
+        }
+        None => None,
+    };
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
             let loaded = trace.history().unwrap_or(Err(input_error))?;
-            return Ok(build_history_page(trace.name(), &loaded, options));
+            return Ok(build_history_page(trace.name(), &loaded, options, comparison));
         }
     };
     let mut judge = trace.judge(&header);
@@ -121,7 +137,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
             violations.push(violation.clone());
         }
     }
-    let mut view = View::new(&header, verdicts.clone(), violations, options);
+    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
     trace.for_each_with_outages(|record| view.push(record))?;
     Ok((view.page(&name_of_run(&args.files), truncation.as_deref()), verdicts, truncation))
 }
@@ -131,6 +147,7 @@ fn build_history_page(
     name: &str,
     loaded: &Loaded,
     options: Options,
+    comparison: Option<Comparison>,
 ) -> (Page, Verdicts, Option<String>) {
     let (header, records) = history::records(name, &loaded.history);
     let verdicts = history::judge(&header, &records, loaded.cut.is_none());
@@ -138,7 +155,7 @@ fn build_history_page(
     // For a history, the start is a line number instead of a time.
     let from = options.from.map(|from| from / 1_000_000_000);
     let options = Options { lines: true, from, ..options };
-    let mut view = View::new(&header, verdicts.clone(), violations, options);
+    let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
     for record in records {
         view.push(record);
     }

@@ -2,8 +2,9 @@
 
 const diagram = document.getElementById("diagram");
 const pen = diagram.getContext("2d");
-/** The visible part: the first row; the row height and the size of the diagram in pixels; and the event at the cursor. */
-const sight = { top: 0, pitch: 22, width: 0, height: 0, cursor: 0 };
+/** The visible part: the first row; the row height and the size of the diagram in pixels; the event at the cursor;
+ * and the left edge of the column of labels, or 0 if each label is in its lane. */
+const sight = { top: 0, pitch: 22, width: 0, height: 0, cursor: 0, labels: 0 };
 /** The selected violation, and the records that happened before it. */
 let broken = null, past = null;
 /** Maps each event at which a server's term changed to the new term, which is shown on its row. */
@@ -19,25 +20,32 @@ let colours = {};
 /** Reads the colours of the current theme from the style sheet. */
 function readColours() {
   const style = getComputedStyle(document.documentElement);
-  const names = ["paper", "text", "soft", "faint", "line", "accent", "bad", "band", "on-term"];
+  const names = ["paper", "text", "soft", "faint", "line", "shade", "accent", "bad", "band", "on-term"];
   colours = Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
   colours.terms = Array.from({ length: 8 }, (_, term) => style.getPropertyValue(`--term${term}`).trim());
 }
 
 function termColour(term) { return term > 0 ? colours.terms[term % 8] : colours.faint; }
 
-/** If there are more clients than this, they share one lane. */
+/** If there are more clients than this, they share one lane, unless there are no servers. */
 const MAX_CLIENT_LANES = 4;
+/** In pixels. In a lane narrower than the first, a label would cover other lanes and their arrows, so the lanes move
+ * together and the labels get a column of their own. Those lanes are between the second and the third in width. */
+const MIN_LABELLED_LANE = 170, MIN_LANE = 8, MAX_BARE_LANE = 62;
 
-/** Returns the position and width of each lane, and the number of clients that share it. */
+/** Returns the position and width of each lane, and the number of clients that share it. Also places the labels. */
 function lanesInSight() {
   // A story shows only the clients that appear in it.
-  const shown = lanes.map((_, of) => of)
-    .filter((of) => !chosen.hidden.has(of) && (chosen.mode !== "story" || !isClient(of) || lanesWithRows.has(of)));
+  const needsRows = chosen.mode === "story" || chosen.op !== "" || showsOnlyMatches();
+  const shown = lanes.map((_, of) => of).filter((of) => !chosen.hidden.has(of) && (!needsRows || !isClient(of) || lanesWithRows.has(of)));
   const clients = shown.filter(isClient), servers = shown.filter((of) => !isClient(of));
-  const columns = servers.map((of) => [of]);
-  if (clients.length > MAX_CLIENT_LANES) columns.unshift(clients); else columns.unshift(...clients.map((of) => [of]));
-  const places = new Map(), width = (sight.width - AXIS) / columns.length;
+  const room = sight.width - AXIS, bareRoom = room * (room < 500 ? 0.4 : 0.55);
+  const fits = servers.length ? clients.length <= MAX_CLIENT_LANES && shown.length * 2 * MIN_LANE <= bareRoom : clients.length * MIN_LANE <= bareRoom;
+  const columns = (fits || !clients.length ? clients.map((of) => [of]) : [clients]).concat(servers.map((of) => [of]));
+
+  const isBare = columns.length > 1 && room / columns.length < MIN_LABELLED_LANE;
+  const places = new Map(), width = isBare ? Math.min(MAX_BARE_LANE, bareRoom / columns.length) : room / columns.length;
+  sight.labels = isBare ? AXIS + width * columns.length + 6 : 0;
   columns.forEach((column, number) => {
     const left = AXIS + width * number;
     const place = { x: left + Math.min(LINE_OFFSET, width / 2), left, width, sharers: column.length };
@@ -56,8 +64,23 @@ function line(x1, y1, x2, y2) {
   pen.stroke();
 }
 
+/** Shortens text to a width in pixels, in the current font of a canvas. */
+function fitText(context, text, width) {
+  let kept = [...text].slice(0, 300), fitted = text;
+  while (kept.length && context.measureText(fitted).width > width) {
+    kept = kept.slice(0, Math.min(kept.length - 1, Math.floor(kept.length * width / context.measureText(fitted).width)));
+    fitted = `${kept.join("")}…`;
+  }
+  return fitted;
+}
+
 /** Writes text next to a mark of this width, hiding the lines behind it. Returns the left edge of the text. */
 function label(text, x, y, colour, mark, prefersLeft = false) {
+  if (sight.labels) {
+    pen.fillStyle = colour;
+    pen.fillText(fitText(pen, text, sight.width - sight.labels - 2), sight.labels, y);
+    return sight.labels;
+  }
   const width = pen.measureText(text).width, away = 5 + mark / 2;
   // If the text does not fit on the right, it goes on the left.
   const left = (prefersLeft || x + away + width > sight.width - 4) && x > width + AXIS ? x - away - width : x + away;
@@ -80,6 +103,7 @@ function draw() {
   pen.fillRect(0, 0, sight.width, sight.height);
   const places = lanesInSight();
   const first = rowAt(sight.top), last = rowAt(toRow(sight.height));
+  if (sight.labels && sight.pitch >= LEGIBLE) drawStripes(first, last);
   drawGroups(places);
   drawServerLines(places);
   drawBands(places);
@@ -94,6 +118,14 @@ function draw() {
   return { legible, arrows };
 }
 
+/** Shades every other row, to lead the eye from a mark to its label. */
+function drawStripes(first, last) {
+  pen.fillStyle = colours.shade;
+  for (let row = first + first % 2; row <= last && row < rows.length; row += 2) {
+    pen.fillRect(AXIS, toY(rows[row].y), sight.width, rows[row].height * sight.pitch);
+  }
+}
+
 /** Draws faults: across the whole lane, or next to the server's line if only links are cut. */
 function drawBands(places) {
   for (const [of, band] of data.faults) {
@@ -102,7 +134,7 @@ function drawBands(places) {
     const top = Math.max(HEAD, toY(at[band.from]));
     const bottom = Math.min(sight.height, band.to === null ? toY(height) : toY(at[band.to]));
     if (bottom <= top) continue;
-    const [left, width] = band.fault === "cut" ? [place.left + 1, place.x - place.left - 6] : [place.left + 1, place.width - 3];
+    const [left, width] = band.fault === "cut" ? [place.left + 1, Math.max(3, place.x - place.left - 6)] : [place.left + 1, place.width - 3];
     pen.save();
     pen.beginPath();
     pen.rect(left, top, width, bottom - top);
@@ -116,7 +148,7 @@ function drawBands(places) {
     pen.globalAlpha = 0.3;
     hatch(band.fault, left, width, top, bottom);
     pen.restore();
-    drawVerticalText(band.text, left + width / 2 + 0.5, top, bottom);
+    if (width >= 10) drawVerticalText(band.text, left + width / 2 + 0.5, top, bottom);
   }
 }
 
@@ -157,6 +189,7 @@ function drawCursor() {
   pen.fillRect(AXIS, y, sight.width, Math.max(2, tall));
   pen.globalAlpha = focus ? 1 : 0.5;
   pen.fillRect(0, y, focus ? 4 : 3, Math.max(2, tall));
+  if (anchor >= 0) pen.fillRect(AXIS - 5, toY(at[anchor]), 3, toY(at[sight.cursor]) - toY(at[anchor]));
   pen.globalAlpha = 0.8;
   for (const edge of [y, y + Math.max(2, tall)]) pen.fillRect(0, Math.round(edge), sight.width, 1);
   pen.globalAlpha = 1;
@@ -287,8 +320,8 @@ function drawMessage({ sent, end, to, came }, places, near) {
   pen.lineWidth = close ? 2 : 1;
   pen.globalAlpha = isFaded(sent) ? 0.25 : close || !came ? 1 : 0.6;
   if (!came) {
-    // A lost message ends halfway, with a cross.
-    const x = x1 + (x2 - x1) * 0.45;
+    // The cross is just short of the receiver. Halfway, it could be on the line of a server in between.
+    const x = x2 - Math.sign(x2 - x1) * Math.min(14, places.get(to).width * 0.4);
     pen.setLineDash([5, 4]);
     line(x1, y1, x, y2);
     pen.setLineDash([]);

@@ -15,19 +15,21 @@ function drawRow(row, places, legible) {
     pen.fillRect(AXIS, toY(row.y), sight.width - AXIS, row.height * sight.pitch);
     pen.globalAlpha = 1;
   }
-  const arrow = witness < 0 && isCall(i) && place?.sharers === 1 && drawn.find(({ sent }) => sent === i);
+  const arrow = witness < 0 && !sight.labels && isCall(i) && place?.sharers === 1 && drawn.find(({ sent }) => sent === i);
   if (arrow) return legible && drawArrowName(arrow, x, y, places);
-  drawMark(i, x, y, witness);
+  if (place || !sight.labels || witness >= 0) drawMark(i, x, y, witness);
   if (!legible) return;
   const loud = witness >= 0 || EMPHASIZED.has(action(i)) || isHighlighted(i);
   pen.font = `${loud ? "600 " : ""}12.5px ${FONT}`;
-  const text = lane[i] < 0 || place.sharers > 1 ? `${nodes[node[i]]}: ${phrase(i)}` : phrase(i);
+  const name = sight.labels && lane[i] >= 0 ? lanes[lane[i]] : nodes[node[i]];
+  const text = lane[i] < 0 || place.sharers > 1 || sight.labels ? `${name}: ${phrase(i)}` : phrase(i);
   const colour = isHighlighted(i) ? colours.accent : isArrow(i) || isCall(i) ? colours.soft : colours.text;
   const left = label(text, x, y, colour, marks.has(i) || witness >= 0 ? 18 : 8);
   if (witness < 0) return;
-  const note = broken.witnesses.filter(([other]) => other === i).map(([, , words]) => words).join("; ");
+  const note = broken.witnesses.filter(([other]) => other === i).map(([, , words]) => withoutMarkup(words)).join("; ");
   pen.font = `600 12px ${FONT}`;
   pen.fillStyle = colours.bad;
+  if (sight.labels) return label(note, x, y + sight.pitch * 0.9, colours.bad, 0);
   const room = sight.width - 6 - pen.measureText(note).width;
   pen.fillText(note, Math.max(AXIS, Math.min(left, room)), y + sight.pitch * 0.9);
 }
@@ -114,9 +116,13 @@ function drawHeaders(places) {
     if (place === before) continue;
     before = place;
     const { x, width, sharers } = place, now = belief(of, sight.cursor), left = Math.max(AXIS, x - 8);
+    if (width < MIN_HEADER) {
+      drawNarrowHeader(sharers > 1 ? "clients" : lanes[of], x, width);
+      continue;
+    }
     pen.font = `700 14px ${FONT}`;
     pen.fillStyle = colours.text;
-    pen.fillText(sharers > 1 ? `${sharers} clients` : laneTitle(of, places), left, 13, Math.max(24, width - 10));
+    pen.fillText(sharers > 1 ? (width > 100 ? `${sharers} clients` : "clients") : laneTitle(of, places), left, 13, Math.max(24, width - 10));
     if (!now || !hasBegun(of, sight.cursor)) continue;
     const down = faultAt(of, "down", sight.cursor);
     const long = down ? "down" : `${ROLES[now.role]} t${now.term}`;
@@ -127,6 +133,20 @@ function drawHeaders(places) {
     pen.fillStyle = colours.text;
     pen.fillText(words, left, 27);
   }
+}
+
+/** In a lane narrower than this many pixels, the header has only the name. */
+const MIN_HEADER = 40;
+
+function drawNarrowHeader(name, x, width) {
+  pen.save();
+  pen.font = `700 ${Math.min(12, width + 1)}px ${FONT}`;
+  pen.fillStyle = colours.text;
+  const fits = pen.measureText(name).width < width - 1;
+  pen.translate(x, fits ? 30 : HEAD - 5);
+  if (fits) pen.textAlign = "center"; else pen.rotate(-Math.PI / 2);
+  pen.fillText(name, 0, 0, HEAD - 6);
+  pen.restore();
 }
 
 const map = document.getElementById("map");

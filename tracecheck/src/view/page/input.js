@@ -7,13 +7,16 @@ const KEYS = [
   ["c  e", "cause or first effect of the event", {
     c: () => choose(cause[sight.cursor] >= 0 ? cause[sight.cursor] : cause[step[sight.cursor]]), e: () => choose(effectsOf(sight.cursor)[0] ?? effectsOfStep(sight.cursor)[0] ?? -1),
   }],
+  ["s", "summary; on its time axis, the arrow keys select a bar and Enter opens it", { s: () => setMode("summary") }],
+  ["a", "what happened to the event's operation, or in its server's elections", { a: () => count && ask(subjectOf(sight.cursor) || nodes[node[sight.cursor]]) }],
+  ["m", "measure the time from this event; or Shift+click a second event", { m: toggleAnchor }],
   ["1 2 3", "events that led to the violation, all events, or every record", {
     1: () => setMode("story"), 2: () => setMode("events"), 3: () => setMode("all"),
   }],
   ["+ − 0", "zoom in, zoom out, or show the whole run", { "+": () => zoom(1.4), "=": () => zoom(1.4), "-": () => zoom(1 / 1.4), 0: () => zoom(0) }],
   ["Home End", "first or last event", { Home: () => toRowNumber(0), End: () => toRowNumber(rows.length - 1) }],
   ["Page ↑ ↓", "scroll", { PageUp: () => scrollRows(-0.8 * sight.height), PageDown: () => scrollRows(0.8 * sight.height) }],
-  ["/", "search; Enter selects the next match, Shift+Enter the previous one", { "/": () => byId("words").focus() }],
+  ["/", "search for words, IDs (s2#17, c1/3) or a time (0.3121); Enter selects the next match, Shift+Enter the previous one", { "/": () => byId("words").focus() }],
   ["l  t  ?", "toggle the event list, toggle the theme, or show this help", {
     l: () => byId("list").click(), t: () => byId("theme").click(), "?": () => byId("help").click(),
   }],
@@ -25,7 +28,7 @@ const LEGEND = [
   ["t3", "the server's term changed to 3"],
   ["❶", "an event that shows the violation"],
   ["Client", "the line is thick while an operation is pending"],
-  ["Arrow", "a message; one that ends in a cross was lost. A call of your own protocol has its method in italics"],
+  ["Arrow", "a message; one that ends in a cross, just before its receiver, did not arrive. A call of your own protocol has its method in italics"],
   ["Hatching", "diagonal: the server is down; horizontal: paused; dashed line: links are cut"],
   ["Faded", "events that cannot have led to the violation"],
 ];
@@ -48,6 +51,8 @@ document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || byId("keys").open) return;
   if (event.key === "Escape" && !byId("filters").hidden) return byId("filter").click();
   if (event.target.closest("input, select") || (event.target.closest("button") && /^(Enter| )$/.test(event.key))) return;
+  // These keys scroll the summary.
+  if (chosen.summary && /^(Arrow|Page|Home|End)/.test(event.key)) return;
   const entry = KEYS.find(([, , keys]) => Object.hasOwn(keys, event.key));
   if (!entry) return;
   event.preventDefault();
@@ -62,7 +67,7 @@ function itemAt(x, y) {
   if (row.event === undefined) return { fold: row };
   const place = places.get(lane[row.event]);
   // Outside the event's own lane, the user may be pointing at an arrow.
-  if (place && (x < place.left || x > place.left + Math.max(place.width, 160))) {
+  if (place && (sight.labels ? x < sight.labels && Math.abs(x - place.x) > 8 : x < place.left || x > place.left + Math.max(place.width, 160))) {
     const near = messageAt(x, y, places);
     if (near) return { event: near.end >= 0 ? near.end : near.sent };
   }
@@ -80,7 +85,12 @@ function messageAt(x, y, places) {
 
 diagram.addEventListener("click", (event) => {
   if (dragged > 4) return;
+  if (event.offsetY < HEAD) {
+    const [of, place] = [...lanesInSight()].find(([, { left, width }]) => event.offsetX >= left && event.offsetX < left + width) ?? [];
+    return place?.sharers === 1 && isolateLane(of);
+  }
   const found = itemAt(event.offsetX, event.offsetY);
+  if (event.shiftKey && found && !found.fold && anchor < 0) anchor = sight.cursor;
   if (found?.fold) {
     opened.push([found.fold.from, found.fold.to]);
     updateRows();
@@ -114,17 +124,25 @@ map.addEventListener("pointerdown", (event) => { map.setPointerCapture(event.poi
 map.addEventListener("pointermove", scrollToMap);
 
 /** Creates a list of checkboxes. Values in `left` are unchecked. */
-function checkboxes(legend, names, left) {
+function checkboxes(legend, names, left, className = "") {
   const box = (name, value) => make("label", {}, make("input", { type: "checkbox", checked: !left.has(value),
     onchange: (event) => { event.target.checked ? left.delete(value) : left.add(value); updateRows(); } }), ` ${name}`);
-  return make("fieldset", {}, make("legend", {}, legend), ...names.map(([name, value]) => box(name, value)));
+  return make("fieldset", { className }, make("legend", {}, legend), ...names.map(([name, value]) => box(name, value)));
 }
 
 /** Creates a drop-down list with these values and "all". */
 function selection(legend, values, field) {
-  const options = ["", ...values].map((value) => make("option", { value }, value === "" ? "all" : String(value)));
+  const options = ["", ...values].map((value) => make("option", { value, selected: String(value) === chosen[field] }, value === "" ? "all" : String(value)));
   const change = (event) => { chosen[field] = event.target.value; updateRows(); };
   return values.length ? make("label", {}, `${legend} `, make("select", { name: field, onchange: change }, ...options)) : null;
+}
+
+function clearFilters() {
+  Object.assign(chosen, { hidden: new Set(), traces: new Set(), methods: new Set(), onlyMatches: false });
+  for (const name of SINGLE_FILTERS) chosen[name] = "";
+  showFilters();
+  showAnswer();
+  updateRows();
 }
 
 function showFilters() {
@@ -132,22 +150,15 @@ function showFilters() {
   const keys = [...new Set(data.clients.operations.map((op) => op.key))].filter(Boolean).sort();
   const clients = lanes.filter((name) => name.startsWith("c"));
   const methods = [...new Set(methodOf)].filter(Boolean).sort();
-  const traces = isOwnProtocol ? [...new Set(records.action.map((_, i) => traceOf(i)))]
-    : [...new Set(data.actions.map(([, trace]) => trace))].filter((trace) => trace !== "utrace");
   const fade = make("input", { type: "checkbox", checked: chosen.fade, onchange: (event) => { chosen.fade = event.target.checked; refresh(); } });
-  const clear = () => {
-    Object.assign(chosen, { hidden: new Set(), traces: new Set(), methods: new Set(), term: "", key: "", client: "", shard: "" });
-    showFilters();
-    updateRows();
-  };
   fill(byId("filters"), checkboxes("Lanes", lanes.map((name, of) => [name, of]), chosen.hidden),
-    checkboxes("Traces", traces.map((name) => [name, name]), chosen.traces),
+    checkboxes("Families", families.map(([name, meaning]) => [`${name}: ${withoutMarkup(meaning)}`, name]), chosen.traces, "meanings"),
     methods.length ? checkboxes("Methods", methods.map((name) => [name, name]), chosen.methods) : null,
     make("fieldset", {}, make("legend", {}, "Only"), selection("term", terms, "term"), selection("key", keys, "key"), selection("client", clients, "client"),
       selection("shard", isSharded ? SHARDS : [], "shard")),
     broken ? make("fieldset", {}, make("legend", {}, "Display"),
       make("label", {}, fade, " fade events that cannot have led to the violation")) : null,
-    make("button", { onclick: clear }, "Clear filters"));
+    make("button", { onclick: clearFilters }, "Clear filters"));
 }
 
 function showHelp() {
@@ -157,13 +168,16 @@ function showHelp() {
 }
 
 (function begin() {
-  const modes = [["story", "Story"], ["events", "Events"], ["all", "Every record"]];
+  const modes = [["summary", "Summary"], ["story", "Story"], ["events", "Events"], ["all", "Every record"]];
   byId("modes").append(...modes.map(([value, text]) => make("button", { value, onclick: () => setMode(value) }, text)));
+  byId("modes").firstChild.hidden = !hasSummary();
   byId("filter").onclick = () => {
+    showSummary(false);
     const hidden = byId("filters").hidden = !byId("filters").hidden;
     byId("filter").setAttribute("aria-expanded", !hidden);
   };
   byId("list").onclick = () => {
+    showSummary(false);
     const hidden = byId("events").hidden = !byId("events").hidden;
     byId("list").setAttribute("aria-pressed", !hidden);
     showList();
@@ -171,15 +185,21 @@ function showHelp() {
   byId("theme").onclick = () => { dark = !dark; paint(); };
   byId("help").onclick = () => byId("keys").showModal();
   byId("words").oninput = (event) => search(event.target.value);
+  byId("matching").onchange = (event) => hideOtherEvents(event.target.checked);
   byId("words").onkeydown = (event) => {
     if (event.key === "Enter") nextMatch(event.shiftKey ? -1 : 1);
-    if (event.key === "Escape") diagram.focus();
+    if (event.key === "Escape") (chosen.summary ? byId("summary") : diagram).focus();
   };
   showHelp();
+  fillIsolators();
+  fillSummary();
+  startTimeline();
   paint();
   measure();
   showViolation(data.verdict.broken[0]);
   showFilters();
   new ResizeObserver(measure).observe(byId("stage"));
   diagram.focus({ preventScroll: true });
+  showSummary(startsWithSummary());
+  startAddress();
 })();

@@ -4,7 +4,7 @@
 const MAX_LISTED = 200;
 /** The number of events with a row. */
 let shownEvents = 0;
-let isRequested = false, matches = [], dark = matchMedia("(prefers-color-scheme: dark)").matches;
+let isRequested = false, dark = matchMedia("(prefers-color-scheme: dark)").matches;
 
 /** Clamps the first visible row so that the diagram is never empty. */
 function limitTop(top) {
@@ -25,6 +25,8 @@ function refresh() {
   isRequested = true;
   requestAnimationFrame(() => {
     isRequested = false;
+    writeAddress();
+    if (chosen.summary) return drawTimeline();
     sight.top = limitTop(sight.top);
     const drawn = draw();
     drawMap();
@@ -54,7 +56,9 @@ function updateRows() {
   layOut(broken);
   shownEvents = rows.reduce((sum, row) => sum + (row.event === undefined ? 0 : 1), 0);
   if (count) sight.top = at[sight.cursor] - (Math.min(Math.max(y, HEAD + 60), sight.height - 60) - HEAD) / sight.pitch;
-  for (const button of byId("modes").children) button.setAttribute("aria-pressed", button.value === chosen.mode);
+  showModes();
+  showIsolators();
+  listMatches();
   byId("filter").textContent = isFiltered() ? "Filter (on)" : "Filter";
   showList();
   refresh();
@@ -64,6 +68,13 @@ function updateRows() {
 function choose(i, { centre = false } = {}) {
   if (i === null || i < 0 || i >= count) return;
   sight.cursor = i;
+  showSummary(false);
+  // An answer or a link can lead to an event that is hidden.
+  if (centre && !passes(i)) clearFilters();
+  if (centre && rows[rowOf(i)]?.event !== i) {
+    revealed = i;
+    updateRows();
+  }
   const row = rows[rowOf(i)];
   if (chosen.mode === "story" && row && row.event === undefined && i < row.to && passes(i)) {
     opened.push([i - 4, i + 5]);
@@ -71,6 +82,7 @@ function choose(i, { centre = false } = {}) {
   }
   const y = toY(at[i]);
   if (centre || y < HEAD + 30 || y > sight.height - 50) sight.top = at[i] - (sight.height - HEAD) / sight.pitch / 2;
+  showInterval();
   showStory();
   showEvent();
   showShards();
@@ -88,7 +100,7 @@ function showViolation(violation) {
   past = shown.length ? pastOf(shown) : null;
   [opened, mapImage] = [[], null];
   chosen.mode = shown.length ? "story" : "events";
-  byId("modes").firstChild.hidden = !shown.length;
+  byId("modes").querySelector("[value=story]").hidden = !shown.length;
   // A longer sentence leaves less space for the diagram.
   showVerdict();
   measure();
@@ -109,7 +121,7 @@ function showList() {
     const i = row.event, place = witnesses(broken).indexOf(i);
     return make("li", {}, make("button", { onclick: () => choose(i), ariaCurrent: i === sight.cursor },
       make("span", { className: "when" }, seconds(time[i])), make("b", {}, nodes[node[i]]), ` ${phrase(i)}`,
-      place < 0 ? null : make("b", { className: "why" }, `${place + 1}. ${broken.witnesses[place][2]}`)));
+      place < 0 ? null : make("b", { className: "why" }, ...prose(`${place + 1}. ${broken.witnesses[place][2]}`))));
   };
   const further = (events, row) => events > 0
     ? make("li", {}, make("button", { className: "soft", onclick: () => toRowNumber(row) }, `Show ${plural(events, "more row")}`)) : null;
@@ -119,35 +131,11 @@ function showList() {
 }
 
 function zoom(factor, y = sight.height / 2) {
+  if (chosen.summary) return zoomTimeline(factor || 1e-15);
   const row = toRow(y), least = Math.min(22, (sight.height - HEAD) / (height + 1));
   sight.pitch = Math.min(40, Math.max(least, sight.pitch * factor));
   sight.top = row - (y - HEAD) / sight.pitch;
   refresh();
-}
-
-/** Finds events by description, fields, event name or node. */
-function search(words) {
-  const wanted = words.trim().toLowerCase();
-  const has = (texts) => texts.map((text) => text.toLowerCase().includes(wanted));
-  const [phrases, bodies] = [has(records.phrases), has(records.bodies)];
-  const actions = has(data.actions.map(([name]) => name)), names = has(nodes);
-  matches = [];
-  for (let i = 0; wanted && i < count; i++) {
-    const found = phrases[records.phrase[i]] || bodies[records.body[i]] || actions[records.action[i]] || names[node[i]];
-    if (found && passes(i)) matches.push(i);
-  }
-  byId("found").textContent = wanted ? plural(matches.length, "event") : "";
-  mapImage = null;
-  refresh();
-}
-
-function nextMatch(direction) {
-  if (!matches.length) return;
-  const here = lastUpTo(matches, sight.cursor);
-  const exact = matches[here] === sight.cursor;
-  const place = (here + (direction > 0 ? 1 : exact ? -1 : 0) + matches.length) % matches.length;
-  choose(matches[place]);
-  byId("found").textContent = `${number(place + 1)} of ${number(matches.length)}`;
 }
 
 /** Moves to the next or the previous witness. */
@@ -158,8 +146,10 @@ function nextWitness(direction) {
 }
 
 function setMode(mode) {
+  if (mode === "summary") return showSummary(true);
   if (mode === "story" && !witnesses(broken).length) return;
   [chosen.mode, opened] = [mode, []];
+  showSummary(false);
   updateRows();
 }
 

@@ -22,6 +22,9 @@ const inLane = lanes.map(() => []), recordsWithBelief = lanes.map(() => []);
 const RECEIVES = data.actions.map(([name]) => ["Recv", "KvRecv", "ShardRecv", "RpcRecv"].includes(name));
 const SENDS = data.actions.map(([name]) => ["Send", "KvSend", "ShardSend", "RpcSend"].includes(name));
 
+/** The fields of each body that has been read. Most bodies occur many times. */
+const parsedBodies = [];
+
 (function decode() {
   let now = data.start;
   const open = nodes.map(() => -1), appends = new Map();
@@ -35,7 +38,7 @@ const SENDS = data.actions.map(([name]) => ["Send", "KvSend", "ShardSend", "RpcS
     open[whose] = step[i];
     if (lane[i] >= 0) inLane[lane[i]].push(i);
     if (action(i) === "AppendEntry") appends.set(`${whose} ${field(i, "to")}`, i);
-    if (action(i) === "Send" && field(i, "kind") === '"AppendRequest"') {
+    if (action(i) === "Send" && field(i, "kind") === "AppendRequest") {
       const append = appends.get(`${whose} ${field(i, "to")}`) ?? -1;
       if (append >= 0 && step[append] === step[i]) recordOfSend[i] = append;
     }
@@ -49,11 +52,11 @@ const SENDS = data.actions.map(([name]) => ["Send", "KvSend", "ShardSend", "RpcS
 })();
 
 /** Whether this is a run of a user's own protocol. */
-const isOwnProtocol = records.action.some((_, i) => traceOf(i) === "utrace" || isCall(i));
+const isOwnProtocol = [...new Set(records.action)].some((one) => data.actions[one][1] === "utrace" || data.actions[one][0] === "RpcSend");
 
 /** Per record of such a run: the method of its call, or "". Everything that Raft does counts as one method. */
 const methodOf = Array.from({ length: isOwnProtocol ? count : 0 }, (_, i) => action(i).startsWith("Rpc")
-  ? JSON.parse(field(i, "method")) : records.belief[i] || action(i) === "Lost" ? "(Raft)" : "");
+  ? field(i, "method") : records.belief[i] || action(i) === "Lost" ? "(Raft)" : "");
 /** Maps each record inside a span to the start of the outermost span. */
 const outermostSpan = new Map(data.spans);
 
@@ -69,11 +72,14 @@ function isCall(i) { return action(i) === "RpcSend"; }
 /** Returns the fields of a record's body as name-value pairs. */
 function fields(i) {
   const text = records.bodies[records.body[i]];
-  return text ? text.split("\n").map((line) => line.split("\t")) : [];
+  return parsedBodies[records.body[i]] ??= text ? text.split("\n").map((line) => line.split("\t")) : [];
 }
 
 /** Returns the value of a field, or "" if the record does not have it. */
-function field(i, name) { return fields(i).find(([one]) => one === name)?.[1] ?? ""; }
+function field(i, name) {
+  for (const pair of fields(i)) if (pair[0] === name) return pair[1];
+  return "";
+}
 
 /** Returns the effects of a record, or of the message that it describes. */
 function effectsOf(i) {
@@ -179,7 +185,7 @@ function causedBy(client) {
   const caused = new Uint8Array(count);
   for (let i = 0; isOwnProtocol && i < count; i++) {
     caused[i] = lanes[lane[i]] === client || (methodOf[i] !== "(Raft)" && caused[cause[i]]) || caused[outermostSpan.get(i)]
-      || (isCall(i) && field(i, "to") === `"${client}"`) ? 1 : 0;
+      || (isCall(i) && field(i, "to") === client) ? 1 : 0;
   }
   return caused;
 }

@@ -11,11 +11,12 @@ function showVerdict() {
   byId("verdict").textContent = badge;
   const skipped = notChecked ? `${plural(notChecked, "rule")} could not be checked with these events. ` : "";
   const passed = `${plural(held, "rule")} held, ${plural(obligations, "obligation")} met. ${skipped}The other rules did not apply.`;
-  byId("sentence").textContent = broken ? broken.sentence
+  const sentence = broken ? broken.sentence
     : overall === "pass" ? (notChecked ? "No rule was violated." : "Every rule held.") : "No violation was found, but some rules could not be judged.";
-  byId("expected").textContent = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
+  const expected = broken ? (broken.expected ? `Expected: ${broken.expected}` : "")
     : overall === "pass" ? passed : `${unknown[0][0]}: ${unknown[0][1].replace(/\.$/, "")}.`;
-  byId("rule").textContent = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
+  const rule = failed ? (isOwnProtocol ? "" : "No rule was violated before the failure.") : broken ? `${broken.rule}: ${broken.says}${broken.source && ` (${broken.source})`}` : "";
+  for (const [id, text] of Object.entries({ sentence, expected, rule })) fill(byId(id), ...prose(text));
   const turn = (by) => () => showViolation(all[(place + by + all.length) % all.length]);
   fill(byId("run"),
     ...(all.length > 1 ? [make("p", { className: "turn" },
@@ -32,7 +33,7 @@ function showStory() {
     className: "witness", disabled: i === null, onclick: () => choose(i), ariaCurrent: i === sight.cursor,
   }, make("b", { className: "badge" }, String(place + 1)), make("span", {},
     make("span", { className: "when" }, i === null ? "not shown" : seconds(time[i])),
-    make("b", {}, i === null ? name : `${nodes[node[i]]} ${phrase(i)}`), make("span", { className: "why" }, note))));
+    make("b", {}, i === null ? name : `${nodes[node[i]]} ${phrase(i)}`), make("span", { className: "why" }, ...prose(note)))));
   fill(byId("story"), make("h2", {}, "Events that show the violation"),
     make("ol", {}, ...broken.witnesses.map(item)));
 }
@@ -50,10 +51,13 @@ function showEvent() {
   if (!count) return fill(byId("event"), make("p", {}, "The trace has no events."));
   const came = cause[i] < 0 && cause[step[i]] >= 0 ? step[i] : -1;
   const own = effectsOf(i), effects = own.length ? own : effectsOfStep(i), rest = effects.length - MAX_EFFECTS;
+  // Only the reason for a failure is one of the kit's sentences. Other backticks are a user's.
+  const format = action(i) === "RunFailed" ? prose : (text) => [text];
   fill(byId("event"),
-    make("h2", {}, `${nodes[node[i]]} ${phrase(i)}`),
+    make("h2", {}, ...format(`${nodes[node[i]]} ${phrase(i)}`)),
     make("p", { className: "soft" }, `${stamp(i)} ${moment(i)}: ${action(i)}, ${traceOf(i)}`),
-    make("dl", {}, ...fields(i).flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, value)])),
+    make("dl", {}, ...fields(i).flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, ...format(value))])),
+    questionsAbout(i),
     cause[i] >= 0 ? make("p", {}, make("b", {}, "Caused by"), eventButton(cause[i], "↑")) : null,
     came >= 0 ? make("p", {}, make("b", {}, "In response to"), eventButton(came, "↑")) : null,
     effects.length ? make("p", {}, make("b", {}, own.length ? "Causes" : "This step causes"),

@@ -5,7 +5,11 @@
 const chosen = {
   /** story: events that led to the violation; events: all except heartbeats and messages; all: every record. */
   mode: "events",
-  hidden: new Set(), traces: new Set(), methods: new Set(), term: "", key: "", client: "", shard: "",
+  hidden: new Set(), traces: new Set(), methods: new Set(), term: "", key: "", client: "", shard: "", op: "",
+  /** Whether the events that do not match the search are hidden. */
+  onlyMatches: false,
+  /** Whether the summary covers the diagram. */
+  summary: false,
   /** A user's rule may be about what did not happen, for a reason outside the witnesses' past. */
   fade: !isOwnProtocol,
 };
@@ -24,6 +28,8 @@ let height = 0;
 let passed = 0;
 /** The folds that the user has opened, as ranges of events. */
 let opened = [];
+/** A message or a heartbeat that has a row because it was selected, or -1. */
+let revealed = -1;
 /** Per record: 1 if the chosen client caused it. */
 let followed = [];
 
@@ -32,10 +38,14 @@ const GAP = 10e6;
 
 function isFiltered() {
   return chosen.hidden.size + chosen.traces.size + chosen.methods.size > 0 || chosen.term !== "" || chosen.key !== "" || chosen.client !== ""
-    || chosen.shard !== "";
+    || chosen.shard !== "" || chosen.op !== "" || showsOnlyMatches();
 }
 
+function showsOnlyMatches() { return chosen.onlyMatches && isMatch !== null; }
+
 function passes(i) {
+  if (showsOnlyMatches() && !isMatch[i]) return false;
+  if (chosen.op !== "" && !about(i).some((op) => op.name === chosen.op)) return false;
   if (lane[i] >= 0 && chosen.hidden.has(lane[i])) return false;
   if (chosen.traces.has(traceOf(i)) || chosen.methods.has(methodOf[i])) return false;
   if (chosen.term !== "" && termOf(i) !== Number(chosen.term)) return false;
@@ -46,7 +56,8 @@ function passes(i) {
 }
 
 /** Whether a record is drawn only as an arrow. A call also needs a row, for its name. */
-function isArrow(i) { return (isSend(i) && !isCall(i)) || isReceive(i) || ["Lost", "RpcLost"].includes(action(i)); }
+function isArrow(i) { return ARROWS[records.action[i]]; }
+const ARROWS = data.actions.map(([name], one) => (SENDS[one] && name !== "RpcSend") || RECEIVES[one] || name === "Lost" || name === "RpcLost");
 
 /** Returns the witnesses of a violation that are on the page. */
 function witnesses(broken) { return broken ? broken.witnesses.map(([i]) => i).filter((i) => i !== null) : []; }
@@ -95,7 +106,7 @@ function storyOf(broken) {
 const MIN_FOLDED = 3;
 
 /** Returns 1 for each record with a row. In a story, these are its events, opened folds, and groups too small to fold. */
-function eventsWithRows(wanted, story) {
+function eventsWithRows(isPassing, wanted, story) {
   const shown = new Uint8Array(count);
   let quiet = [];
   const end = () => {
@@ -103,7 +114,7 @@ function eventsWithRows(wanted, story) {
     quiet = [];
   };
   for (let i = 0; i < count; i++) {
-    if (!passes(i) || !wanted(i)) continue;
+    if (!isPassing(i) || !wanted(i)) continue;
     shown[i] = !story || story.has(i) || opened.some(([from, to]) => i >= from && i < to) ? 1 : 0;
     if (shown[i]) end(); else quiet.push(i);
   }
@@ -115,13 +126,15 @@ function eventsWithRows(wanted, story) {
 function layOut(broken) {
   followed = chosen.client === "" ? [] : causedBy(chosen.client);
   const forced = new Set(witnesses(broken)), story = chosen.mode === "story" ? storyOf(broken) : null;
-  const wanted = (i) => forced.has(i) || chosen.mode === "all" || !(isArrow(i) || records.heartbeat[i]);
-  const shown = eventsWithRows(wanted, story);
+  const wantsAll = chosen.mode === "all" || showsOnlyMatches(), wantsArrows = listsMessages();
+  const wanted = (i) => wantsAll || !(records.heartbeat[i] || (isArrow(i) && !wantsArrows)) || forced.has(i) || i === revealed;
+  const isPassing = isFiltered() ? passes : () => true;
+  const shown = eventsWithRows(isPassing, wanted, story);
   [rows, height, passed] = [[], 0, 0];
   let fold = null, before = -1;
   const place = new Int32Array(count).fill(-1);
   for (let i = 0; i < count; i++) {
-    if (!passes(i)) continue;
+    if (!isPassing(i)) continue;
     passed++;
     if (!wanted(i)) continue;
     if (!shown[i]) {

@@ -1,16 +1,32 @@
-//! Detects lost messages and heartbeats. Both only affect how a page draws a run.
+//! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on this.
 
+use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
-use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Term};
+use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Stamp, Term};
+
+/// Returns the index of each record's cause, if it is among these records.
+pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
+    let mut indexes: FxHashMap<Stamp, usize> = FxHashMap::default();
+    let cause = |(index, record): (usize, &Record)| {
+        indexes.insert(record.at, index);
+        // The cause of a server's answer only marks the time of the request.
+        let is_marker = |cause: &Stamp| record.state.is_some() && cause.node == record.at.node;
+        let cause = record.cause.filter(|cause| !is_marker(cause));
+        cause.and_then(|cause| indexes.get(&cause)).copied().filter(|cause| *cause < index)
+    };
+    records.iter().enumerate().map(cause).collect()
+}
 
 /// A message that never arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LostMessage {
+pub(crate) struct LostMessage {
     /// The index of the send record.
-    pub(super) sent: usize,
+    pub(crate) sent: usize,
     /// The index of the record that reports the loss, if there is one.
-    pub(super) lost: Option<usize>,
-    pub(super) to: Node,
+    pub(crate) lost: Option<usize>,
+    pub(crate) to: Node,
+    /// Whether that record cannot be about another message. It names only a link and a kind.
+    pub(crate) is_certain: bool,
 }
 
 /// A lost message's kind, as given by its loss record, which does not distinguish between kinds of
@@ -25,7 +41,7 @@ enum MessageKind {
 type SentMessage = (usize, u64);
 
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
-pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
+pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
     let mut arrived = vec![false; records.len()];
     for cause in causes.iter().flatten() {
         arrived[*cause] = true;
@@ -42,16 +58,24 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
                     sent,
                     lost: Some(index),
                     to,
+                    is_certain: true,
                 }));
                 continue;
             }
             Event::Lost { kind, from, to, .. } => {
                 let link =
                     (from.into(), to.into(), kind.map_or(MessageKind::Service, MessageKind::Raft));
-                if let Some((sent, _)) =
-                    pending.get_mut(&link).and_then(|queue| take_lost(queue, record.t_ns))
+                if let Some(queue) = pending.get_mut(&link)
+                    && let Some((sent, sent_ns)) = take_lost(queue, record.t_ns)
                 {
-                    entries.push(LostMessage { sent, lost: Some(index), to: to.into() });
+                    // Some messages of the service have no record of their own.
+                    let is_certain = sent_ns == record.t_ns || (queue.is_empty() && kind.is_some());
+                    entries.push(LostMessage {
+                        sent,
+                        lost: Some(index),
+                        to: to.into(),
+                        is_certain,
+                    });
                 }
                 continue;
             }
@@ -62,7 +86,12 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
         }
     }
     for ((_, to, _), messages) in pending {
-        entries.extend(messages.into_iter().map(|(sent, _)| LostMessage { sent, lost: None, to }));
+        entries.extend(messages.into_iter().map(|(sent, _)| LostMessage {
+            sent,
+            lost: None,
+            to,
+            is_certain: false,
+        }));
     }
     entries.sort_by_key(|message| message.sent);
     entries
@@ -78,7 +107,7 @@ fn take_lost(queue: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage>
 /// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the
 /// records for creating and handling both.
 #[derive(Default)]
-pub(super) struct Heartbeats {
+pub(crate) struct Heartbeats {
     /// For each link, whether each created but unsent AppendEntries is empty.
     unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
     /// For each server, the leader, term and index of its last acknowledgement. A heartbeat reply
@@ -92,7 +121,7 @@ pub(super) struct Heartbeats {
 impl Heartbeats {
     /// Marks the record at index `index` if it is part of a heartbeat. If the record reveals that a
     /// message was more than a heartbeat, clears that message's marks.
-    pub(super) fn mark(
+    pub(crate) fn mark(
         &mut self,
         index: usize,
         record: &Record,

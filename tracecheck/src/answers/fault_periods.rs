@@ -8,7 +8,7 @@ use tracecheck_schema::{Event, KitEvent, Record, Server};
 /// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     Down,
     Paused,
     Cut,
@@ -17,21 +17,21 @@ pub(super) enum Fault {
 /// A fault between the events at indexes `from` and `to`. `to` is `None` if the fault lasts until
 /// the end.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct FaultPeriod {
+pub(crate) struct FaultPeriod {
     #[serde(skip)]
-    pub(super) server: Server,
-    pub(super) fault: Fault,
-    pub(super) from: usize,
-    pub(super) to: Option<usize>,
+    pub(crate) server: Server,
+    pub(crate) fault: Fault,
+    pub(crate) from: usize,
+    pub(crate) to: Option<usize>,
     /// For example `cut off from s2 and s3`.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// The start time. Several links can be cut at the same time, each with a separate event.
     #[serde(skip)]
     since: u64,
 }
 
 #[derive(Default)]
-pub(super) struct Faults {
+pub(crate) struct Faults {
     servers: Vec<Server>,
     /// The cut links, as (sender, receiver) pairs.
     cut: BTreeSet<(Server, Server)>,
@@ -42,13 +42,13 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn new(servers: &[Server]) -> Faults {
+    pub(crate) fn new(servers: &[Server]) -> Faults {
         let servers = servers.to_vec();
         Faults { servers, ..Faults::default() }
     }
 
     /// Adds the record with this index.
-    pub(super) fn add(&mut self, index: usize, record: &Record) {
+    pub(crate) fn add(&mut self, index: usize, record: &Record) {
         let now = (index, record.t_ns);
         // The start of an incarnation may be in a file that was deleted.
         if let Some(server) = record.server()
@@ -153,7 +153,7 @@ impl Faults {
     }
 
     /// Returns all faults, ordered by start time.
-    pub(super) fn finish(self) -> Vec<FaultPeriod> {
+    pub(crate) fn finish(self) -> Vec<FaultPeriod> {
         let mut periods: Vec<FaultPeriod> =
             self.ended.into_iter().chain(self.current.into_values()).collect();
         periods.sort_by_key(|period| (period.from, period.server, period.fault));

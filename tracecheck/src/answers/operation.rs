@@ -1,0 +1,345 @@
+//! What happened to an operation?
+
+use super::{Answer, Inquiry, Line};
+use indexmap::IndexMap;
+use std::collections::BTreeMap;
+use tracecheck_judge::wording::{ellipsize, escape_control, join_and, pluralize, role_name};
+use tracecheck_schema::{EntryId, Event, Index, KvKind, KvOutcome, Node, Op, Role, Term};
+
+/// The maximum length of a call or an outcome, in characters.
+const MAX_TEXT_CHARS: usize = 50;
+/// How many records back a server's role is looked for.
+const MAX_STATE_DISTANCE: usize = 10_000;
+
+/// A log entry that holds the operation.
+#[derive(Default)]
+struct Entry {
+    /// The first write on each server that has it.
+    writes: BTreeMap<Node, usize>,
+    committed: Option<usize>,
+}
+
+/// The steps of an operation.
+#[derive(Default)]
+struct Journey {
+    /// The lines, by the position of their records.
+    steps: BTreeMap<usize, Line>,
+    attempts: u64,
+    entries: IndexMap<(Index, Term), Entry>,
+    /// Each server's last forward or result, whose message is the next that it sends.
+    announced: BTreeMap<Node, usize>,
+    /// The last message that has not arrived.
+    last_loss: Option<String>,
+}
+
+impl Inquiry<'_> {
+    /// Returns the operations that the trace mentions, in ascending order.
+    pub fn operations(&self) -> impl Iterator<Item = Op> {
+        self.operations.keys().copied()
+    }
+
+    /// Follows an operation from its client to the log and back. Returns `None` if the trace does
+    /// not mention it.
+    pub fn operation(&self, op: Op) -> Option<Answer> {
+        let mut journey = Journey::default();
+        for position in self.operations.get(&op)? {
+            self.follow_request(&mut journey, *position);
+            self.follow_entry(&mut journey, op, *position);
+        }
+
+        let mut sentences = vec![self.describe_return(op)];
+        if journey.attempts > 1 {
+            sentences.push(format!("Its client made {} attempts.", journey.attempts));
+        }
+        let entries = std::mem::take(&mut journey.entries);
+        let mut fates: Vec<String> = entries
+            .iter()
+            .map(|(id, entry)| self.describe_fate(&mut journey, *id, entry))
+            .collect();
+        if fates.len() > 3 {
+            let committed = entries.values().filter(|entry| entry.committed.is_some()).count();
+            let verb = if committed == 1 { "was" } else { "were" };
+            fates =
+                vec![format!("Of its {} log entries, {committed} {verb} committed.", fates.len())];
+        } else if fates.is_empty() && self.is_write_in_raft(op) {
+            fates.push("No log entry is known to hold it.".to_owned());
+        }
+        sentences.extend(fates);
+        sentences.extend(journey.last_loss.take());
+
+        let lines = fold_repetitions(journey.steps.into_values());
+        Some(Answer { title: self.name_operation(op), conclusion: sentences.join(" "), lines })
+    }
+
+    /// Returns the ID and the call: `c1/2 put a = "1"`.
+    pub(super) fn name_operation(&self, op: Op) -> String {
+        match self.subjects.call(op) {
+            Some(call) => format!("{op} {}", shorten(call)),
+            None => op.to_string(),
+        }
+    }
+
+    fn is_write_in_raft(&self, op: Op) -> bool {
+        self.has_states && self.subjects.call(op).is_some_and(|call| !call.is_get())
+    }
+
+    /// Returns the first record of an operation, and the result that the same node recorded for it.
+    /// That node is its client, or else the server that it reached first.
+    pub(super) fn extent(&self, op: Op) -> (usize, Option<(usize, &KvOutcome)>) {
+        let positions = &self.operations[&op];
+        let is_invocation = |at: &&usize| matches!(self.records[**at].event, Event::Invoke { .. });
+        let start = *positions.iter().find(is_invocation).unwrap_or(&positions[0]);
+
+        let mut result = None;
+        for position in positions {
+            let record = &self.records[*position];
+            match &record.event {
+                Event::Return { outcome, .. } => return (start, Some((*position, outcome))),
+                Event::PutResult { outcome, .. } | Event::GetResult { outcome, .. }
+                    if record.at.node == self.records[start].at.node =>
+                {
+                    result = Some((*position, outcome));
+                }
+                _ => {}
+            }
+        }
+        (start, result)
+    }
+
+    fn describe_return(&self, op: Op) -> String {
+        let (start, result) = self.extent(op);
+        let is_invoked = matches!(self.records[start].event, Event::Invoke { .. });
+        let Some((end, outcome)) = result else {
+            let waited = self.format_duration(self.elapsed(start, self.records.len() - 1));
+            let state = if is_invoked { "has not returned" } else { "has no recorded result" };
+            return format!("It {state} when the trace ends, {waited} later.");
+        };
+
+        let latency = self.format_duration(self.elapsed(start, end));
+        match self.records[end].at.node {
+            Node::Server(server) => {
+                format!("{server} responded after {latency}: {}.", shorten(outcome))
+            }
+            _ if is_invoked => format!("It returned after {latency}: {}.", shorten(outcome)),
+            _ => format!("It returned: {}.", shorten(outcome)),
+        }
+    }
+
+    fn follow_request(&self, journey: &mut Journey, position: usize) {
+        let record = &self.records[position];
+        let node = record.at.node;
+        let text = match &record.event {
+            Event::Invoke { .. } => format!("{node} invokes it"),
+            Event::KvSend { kind, to, .. } => {
+                return self.follow_message(journey, position, *kind, *to);
+            }
+            Event::PutRecvd { .. } | Event::GetRecvd { .. } => {
+                format!("{node}{} receives it", self.describe_role(position))
+            }
+            Event::PutFwdRecvd { from, .. } | Event::GetFwdRecvd { from, .. } => {
+                format!("{node}{} receives it from {from}", self.describe_role(position))
+            }
+            Event::PutFwd { to, .. } | Event::GetFwd { to, .. } => {
+                journey.announced.insert(node, position);
+                format!("{node} forwards it to {to}")
+            }
+            Event::PutResult { outcome, .. } | Event::GetResult { outcome, .. } => {
+                journey.announced.insert(node, position);
+                format!("{node} responds: {}", shorten(outcome))
+            }
+            Event::WrongGroup { shard, group, .. } => {
+                format!("{group} does not serve shard {shard}")
+            }
+            Event::Return { outcome, .. } => format!("{node} returns: {}", shorten(outcome)),
+            _ => return,
+        };
+        let is_detail = !matches!(record.event, Event::Invoke { .. } | Event::Return { .. });
+        journey.steps.insert(position, Line { is_detail, ..self.line(position, text) });
+    }
+
+    /// Adds the line for a message. It replaces the line of the event that announced the message.
+    fn follow_message(&self, journey: &mut Journey, position: usize, kind: KvKind, to: Node) {
+        let node = self.records[position].at.node;
+        let mut outcome = String::new();
+        if let Some(earlier) = journey.announced.remove(&node) {
+            match &self.records[earlier].event {
+                Event::PutResult { outcome: result, .. }
+                | Event::GetResult { outcome: result, .. } => {
+                    if kind.is_reply() {
+                        outcome = format!(": {}", shorten(result));
+                        journey.steps.remove(&earlier);
+                    }
+                }
+                _ if kind == KvKind::Forward => drop(journey.steps.remove(&earlier)),
+                _ => {}
+            }
+        }
+
+        let mut text = match kind {
+            KvKind::Request => {
+                journey.attempts += 1;
+                format!("attempt {}: {node} sends it to {to}", journey.attempts)
+            }
+            KvKind::Forward => format!("{node} forwards it to {to}"),
+            KvKind::Reply | KvKind::ForwardReply => format!("{node} replies to {to}{outcome}"),
+        };
+        let loss = self.describe_loss(position, to);
+        if let Some(loss) = &loss {
+            let noun = if kind.is_reply() { "reply" } else { "request" };
+            text += &format!("; the {noun} {loss}");
+            journey.last_loss = Some(format!("A {noun} from {node} to {to} {loss}."));
+        }
+        let is_detail = kind != KvKind::Request;
+        let line = Line { is_detail, is_setback: loss.is_some(), ..self.line(position, text) };
+        journey.steps.insert(position, line);
+    }
+
+    /// Returns the role of a record's server, to follow its name: `, a follower in term 2,`.
+    fn describe_role(&self, position: usize) -> String {
+        if !self.has_states {
+            return String::new();
+        }
+        let at = self.records[position].at;
+        let earlier = self.records[..position].iter().rev().take(MAX_STATE_DISTANCE);
+        let mut own = earlier.filter(|record| (record.at.node, record.at.inc) == (at.node, at.inc));
+        match own.find_map(|record| record.state) {
+            Some(state) if state.role == Role::Leader => {
+                format!(", the coordinator of term {},", state.term)
+            }
+            Some(state) => format!(", a {} in term {},", role_name(state.role), state.term),
+            None => String::new(),
+        }
+    }
+
+    fn follow_entry(&self, journey: &mut Journey, op: Op, position: usize) {
+        let record = &self.records[position];
+        let node = record.at.node;
+        match &record.event {
+            Event::LogWrite { entries, .. } => {
+                for EntryId(index, term, digest) in entries {
+                    if self.subjects.op_in_entry(*digest) != Some(op) {
+                        continue;
+                    }
+                    let entry = journey.entries.entry((*index, *term)).or_default();
+                    if entry.writes.is_empty() {
+                        let text = format!("{node} appends it as entry {index} of term {term}");
+                        journey.add_detail(position, self.line(position, text));
+                    }
+                    let entry = &mut journey.entries[&(*index, *term)];
+                    entry.writes.entry(node).or_insert(position);
+                }
+            }
+            Event::CoordCommit { index, entry_term, .. }
+            | Event::ServerCommit { index, entry_term, .. } => {
+                let entry = journey.entries.entry((*index, *entry_term)).or_default();
+                if *entry.committed.get_or_insert(position) == position {
+                    let text = format!("{node} commits entry {index}");
+                    journey.add_detail(position, self.line(position, text));
+                }
+            }
+            Event::Executed { index, outcome, .. } => {
+                let text = format!("executes entry {index}: {}", shorten(outcome));
+                if !journey.steps.values().any(|line| line.text.ends_with(&text)) {
+                    journey.add_detail(position, self.line(position, format!("{node} {text}")));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds the overwrites of an entry to the journey, and says how the entry ended.
+    fn describe_fate(&self, journey: &mut Journey, id: (Index, Term), entry: &Entry) -> String {
+        let (index, term) = id;
+        let mut overwriters = Vec::new();
+        for (node, written) in &entry.writes {
+            let Some(position) = self.find_overwrite(*node, *written, id) else { continue };
+            let text = format!("{node} loses entry {index}: it {}", self.phrase(position));
+            journey.add_detail(position, Line { is_setback: true, ..self.line(position, text) });
+            overwriters.push(node.to_string());
+        }
+
+        let name = format!("Its entry {index} of term {term}");
+        if let Some(position) = entry.committed {
+            return format!("{name} was committed at {}.", self.time(position));
+        }
+        let rival = self.find_rival_commit(entry, id);
+        if let Some(position) = rival {
+            let node = self.records[position].at.node;
+            let text = format!("{node} commits a different entry at index {index}");
+            journey.add_detail(position, Line { is_setback: true, ..self.line(position, text) });
+        }
+        let servers = join_and(&overwriters);
+        match (overwriters.is_empty(), rival) {
+            (false, Some(_)) => {
+                format!("{name} was overwritten on {servers}, and never committed.")
+            }
+            (false, None) => format!("{name} was overwritten on {servers}; no commit is recorded."),
+            (true, Some(_)) => {
+                format!("{name} lost its index to another entry, which was committed.")
+            }
+            (true, None) => {
+                let copies = pluralize(entry.writes.len() as u64, "server");
+                format!("{name} was written on {copies}; no commit is recorded.")
+            }
+        }
+    }
+
+    /// Returns the write that removes an entry, unless a crash or a snapshot removed it first.
+    fn find_overwrite(&self, node: Node, written: usize, id: (Index, Term)) -> Option<usize> {
+        let (index, term) = id;
+        let (position, overwrite) =
+            self.overwrites.range(written + 1..).find(|(position, it)| {
+                self.records[**position].at.node == node
+                    && (it.first.0..=it.last.0).contains(&index)
+            })?;
+        let holds_entry = |entries: &[EntryId]| entries.iter().any(|it| (it.0, it.1) == id);
+        let was_gone = self.records[written + 1..*position].iter().any(|record| {
+            record.at.node == node
+                && match &record.event {
+                    Event::Restored { entries, .. } => !holds_entry(entries),
+                    Event::LogWrite { from, entries, .. } => {
+                        (1..=index).contains(from) && !holds_entry(entries)
+                    }
+                    _ => false,
+                }
+        });
+        let has_term = overwrite.first.1 <= term && term <= overwrite.last.1;
+        (has_term && !was_gone).then_some(*position)
+    }
+
+    /// Returns the first commit of another entry at this entry's index, in the same group.
+    fn find_rival_commit(&self, entry: &Entry, (index, term): (Index, Term)) -> Option<usize> {
+        let group = self.group(*entry.writes.keys().next()?);
+        self.records.iter().position(|record| match record.event {
+            Event::CoordCommit { index: other, entry_term, .. } => {
+                other == index && entry_term != term && self.group(record.at.node) == group
+            }
+            _ => false,
+        })
+    }
+}
+
+impl Journey {
+    fn add_detail(&mut self, position: usize, line: Line) {
+        self.steps.entry(position).or_insert(Line { is_detail: true, ..line });
+    }
+}
+
+/// Merges consecutive lines with the same text.
+fn fold_repetitions(steps: impl Iterator<Item = Line>) -> Vec<Line> {
+    let steps: Vec<Line> = steps.collect();
+    let mut lines = Vec::new();
+    for repetitions in steps.chunk_by(|line, next| line.text == next.text) {
+        let mut line = repetitions[0].clone();
+        if repetitions.len() > 1 {
+            line.text += &format!(" ({} times)", repetitions.len());
+        }
+        lines.push(line);
+    }
+    lines
+}
+
+/// Returns a call or an outcome as short text that is safe to print.
+pub(super) fn shorten(value: &dyn ToString) -> String {
+    ellipsize(&escape_control(&value.to_string()), MAX_TEXT_CHARS)
+}

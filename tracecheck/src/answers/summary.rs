@@ -1,0 +1,165 @@
+//! What happened in this run?
+
+use super::timeline::{Bar, BarKind};
+use super::{Answer, Inquiry, Line};
+use indexmap::IndexMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use tracecheck_judge::wording::{join_and, pluralize};
+use tracecheck_schema::{Event, Index, Node, Op, Server};
+
+/// The number of overwrites that a summary lists, and of operations for each.
+const MAX_OVERWRITES: usize = 10;
+
+impl Inquiry<'_> {
+    /// Summarizes the leaders, faults, overwrites and operations of the run, leaving out what it does
+    /// not have. Lists at most `max_operations`: those that did not succeed, then the slowest.
+    pub fn summary(&self, max_operations: usize) -> Vec<Answer> {
+        let answers = [
+            self.summarize_leaders(),
+            self.summarize_faults(),
+            self.summarize_overwrites(),
+            self.summarize_operations(max_operations),
+        ];
+        answers.into_iter().flatten().collect()
+    }
+
+    fn summarize_leaders(&self) -> Option<Answer> {
+        let mut bars = self.leadership_bars();
+        bars.sort_by_key(|bar| bar.from);
+        let mut lines = Vec::new();
+        for bar in &bars {
+            let scope = bar.group.map_or_else(String::new, |group| format!("{group}: "));
+            let line = self.bar_line(bar, &format!("{scope}{}", bar.label));
+            lines.push(Line { is_setback: bar.kind == BarKind::NoLeader, ..line });
+        }
+
+        let (gaps, leaders): (Vec<&Bar>, Vec<&Bar>) =
+            bars.iter().partition(|bar| bar.kind == BarKind::NoLeader);
+        let mut sentences = Vec::new();
+        if !leaders.is_empty() {
+            let terms: BTreeSet<_> = leaders.iter().map(|bar| (bar.group, bar.term)).collect();
+            sentences.push(format!("{} had a leader.", pluralize(terms.len() as u64, "term")));
+            if let Some(longest) = gaps.iter().max_by_key(|gap| self.length(gap)) {
+                let length = self.format_duration(self.length(longest));
+                let start = self.time(longest.from);
+                sentences.push(format!("The longest time without one was {length}, from {start}."));
+            }
+        }
+        sentences.extend(self.missing_leader());
+        let title = "Leaders".to_owned();
+        (!bars.is_empty()).then(|| Answer { title, conclusion: sentences.join(" "), lines })
+    }
+
+    fn summarize_faults(&self) -> Option<Answer> {
+        // A partition gives all servers on one side the same period.
+        let mut alike: IndexMap<_, (Bar, BTreeSet<Server>)> = IndexMap::new();
+        for bar in self.fault_bars() {
+            let key = (self.records[bar.from].t_ns, self.length(&bar), bar.label.clone());
+            let server = bar.server;
+            alike.entry(key).or_insert((bar, BTreeSet::new())).1.extend(server);
+        }
+        let mut lines = Vec::new();
+        for (bar, servers) in alike.values() {
+            let names: Vec<String> = servers.iter().map(Server::to_string).collect();
+            lines.push(self.bar_line(bar, &format!("{}: {}", join_and(&names), bar.label)));
+        }
+
+        let is_loss = |event: &Event| matches!(event, Event::Lost { .. } | Event::RpcLost { .. });
+        let losses = self.records.iter().filter(|record| is_loss(&record.event)).count();
+        let conclusion = format!("The trace records {}.", pluralize(losses as u64, "lost message"));
+        let title = "Faults".to_owned();
+        (losses > 0 || !lines.is_empty()).then_some(Answer { title, conclusion, lines })
+    }
+
+    fn summarize_overwrites(&self) -> Option<Answer> {
+        let (last, _) = self.overwrites.iter().take(MAX_OVERWRITES).next_back()?;
+        let mut logs: BTreeMap<Node, BTreeMap<Index, Op>> = BTreeMap::new();
+        let mut lines = Vec::new();
+        for (position, record) in self.records[..=*last].iter().enumerate() {
+            let node = record.at.node;
+            let log = logs.entry(node).or_default();
+            if let Some(overwrite) = self.overwrites.get(&position) {
+                let removed = log.range(overwrite.first.0..=overwrite.last.0);
+                let mut ops: Vec<String> = removed.map(|(_, op)| op.to_string()).collect();
+                if ops.len() > MAX_OVERWRITES {
+                    ops.splice(MAX_OVERWRITES.., ["more".to_owned()]);
+                }
+                let mut text = format!("{node} {}", self.phrase(position));
+                if !ops.is_empty() {
+                    text += &format!(", which removes {}", join_and(&ops));
+                }
+                lines.push(self.line(position, text));
+            }
+
+            let (from, entries) = match &record.event {
+                Event::LogWrite { from: from @ 1.., entries, .. } => (*from, &entries[..]),
+                Event::Restored { entries, .. } => (0, &entries[..]),
+                Event::ServerStart { .. } => (0, &[][..]),
+                _ => continue,
+            };
+            log.split_off(&from);
+            for entry in entries {
+                log.extend(self.subjects.op_in_entry(entry.2).map(|op| (entry.0, op)));
+            }
+        }
+
+        let count = self.overwrites.len();
+        let mut conclusion =
+            format!("{} removed entries from a log.", pluralize(count as u64, "write"));
+        if count > MAX_OVERWRITES {
+            conclusion += &format!(" The list has the first {MAX_OVERWRITES}.");
+        }
+        Some(Answer { title: "Overwritten entries".to_owned(), conclusion, lines })
+    }
+
+    fn summarize_operations(&self, max_operations: usize) -> Option<Answer> {
+        let mut bars = self.operation_bars();
+        if bars.is_empty() {
+            return None;
+        }
+        let mut counts = Vec::new();
+        for (kind, words) in [
+            (BarKind::Succeeded, "succeeded"),
+            (BarKind::Failed, "failed"),
+            (BarKind::Unknown, "with an unknown outcome"),
+            (BarKind::Pending, "without a result"),
+        ] {
+            match bars.iter().filter(|bar| bar.kind == kind).count() {
+                0 => {}
+                count => counts.push(format!("{count} {words}")),
+            }
+        }
+        let mut conclusion =
+            format!("{}: {}.", pluralize(bars.len() as u64, "operation"), join_and(&counts));
+
+        bars.sort_by_key(|bar| (bar.kind == BarKind::Succeeded, Reverse(self.length(bar))));
+        let successes = &bars[bars.partition_point(|bar| bar.kind != BarKind::Succeeded)..];
+        if let [slowest, _, ..] = successes {
+            let median = self.format_duration(self.length(&successes[successes.len() / 2]));
+            let longest = self.format_duration(self.length(slowest));
+            conclusion += &format!(" Successes took {median} (median) and at most {longest}.");
+        }
+        if bars.len() > max_operations {
+            conclusion += &format!(
+                " The list has {max_operations}: those that did not succeed, then the slowest."
+            );
+            bars.truncate(max_operations);
+        }
+
+        let mut lines = Vec::new();
+        for bar in &bars {
+            lines.push(Line {
+                is_setback: bar.kind != BarKind::Succeeded,
+                ..self.bar_line(bar, &bar.label)
+            });
+        }
+        Some(Answer { title: "Operations".to_owned(), conclusion, lines })
+    }
+
+    fn bar_line(&self, bar: &Bar, label: &str) -> Line {
+        let length = self.format_duration(self.length(bar));
+        let end = if bar.to.is_none() { ", until the trace ends" } else { "" };
+        self.line(bar.from, format!("{label} ({length}{end})"))
+    }
+}

@@ -1,0 +1,198 @@
+//! `tracecheck summary`, `elections`, `operation` and `diff`: answers to questions about a run.
+
+use crate::Status;
+use crate::files::InputError;
+use crate::input::{name_of_run, traces_in};
+use crate::output::{Output, print_error};
+use crate::trace::Trace;
+use anyhow::{Context, bail};
+use tracecheck::answers::{Answer, Comparison, Inquiry};
+use tracecheck::read::{NS_PER_LINE, TRACING_KIT};
+use tracecheck::schema::{Header, Node, Op, Record, Server};
+use tracecheck::view::history;
+use tracecheck::{Stopwatch, is_rule_declaration};
+
+/// The number of operations that a summary lists by default.
+const LISTED_OPERATIONS: usize = 10;
+/// The number of events of each continuation that a comparison shows by default.
+pub(crate) const CONTINUATION_EVENTS: u32 = 12;
+
+#[derive(clap::Args)]
+pub(crate) struct Input {
+    /// Trace to read; `-` is standard input. Several traces, or a directory of them, are read as
+    /// one run.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<String>,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct SummaryArgs {
+    #[command(flatten)]
+    input: Input,
+    /// List every operation, not only ten.
+    #[arg(long)]
+    all: bool,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct ElectionsArgs {
+    #[command(flatten)]
+    input: Input,
+    /// Show only these servers, for example `s1,s2`.
+    #[arg(long, value_delimiter = ',', value_name = "SERVERS")]
+    node: Vec<Server>,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct OperationArgs {
+    #[command(flatten)]
+    input: Input,
+    /// Operation to follow, for example `c2/7`.
+    #[arg(value_name = "OPERATION", value_parser = parse_op)]
+    op: Op,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct DiffArgs {
+    /// Trace of the first run.
+    before: String,
+    /// Trace of the second run.
+    after: String,
+    /// Number of events to show from each run after the difference.
+    #[arg(long, value_name = "EVENTS", default_value_t = CONTINUATION_EVENTS,
+          value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+}
+
+pub(crate) fn parse_op(text: &str) -> anyhow::Result<Op> {
+    let parts = text.split_once('/').map(|(client, number)| (client.parse(), number.parse()));
+    match parts {
+        Some((Ok(Node::Client(client_id)), Ok(op_id))) => Ok(Op { client_id, op_id }),
+        _ => bail!("expected a client and the number of its operation, for example c2/7"),
+    }
+}
+
+/// A whole run, in memory.
+pub(crate) struct Run {
+    name: String,
+    header: Header,
+    records: Vec<Record>,
+    /// `Unknown` if the trace ends in the middle of a line.
+    status: Status,
+}
+
+impl Run {
+    pub(crate) fn load(paths: &[String]) -> Result<Run, InputError> {
+        let paths: Vec<String> = paths.iter().flat_map(|path| traces_in(path)).collect();
+        let trace = Trace::new(&paths)?;
+        let (header, records, cut) = match trace.header() {
+            Ok(header) => {
+                let mut stopwatch = Stopwatch::default();
+                let mut records = Vec::new();
+                let cut = trace.for_each_with_outages(|it| records.push(stopwatch.convert(it)))?;
+                records.retain(|record| !is_rule_declaration(record));
+                for record in records.iter_mut().filter(|_| header.kit == TRACING_KIT) {
+                    record.t_ns /= NS_PER_LINE;
+                }
+                (header, records, cut)
+            }
+            Err(error) => {
+                let loaded = trace.history().unwrap_or(Err(error))?;
+                let (header, records) = history::records(trace.name(), &loaded.history);
+                (header, records, loaded.cut)
+            }
+        };
+
+        let name = name_of_run(&paths);
+        for note in trace.notes.borrow().iter() {
+            print_error(note);
+        }
+        if let Some(cut) = &cut {
+            print_error(&format!("{name}: {cut}"));
+        }
+        let status = if cut.is_some() { Status::Unknown } else { Status::Pass };
+        Ok(Run { name, header, records, status })
+    }
+
+    fn inquiry(&self) -> Inquiry<'_> {
+        Inquiry::new(&self.header, &self.records)
+    }
+
+    pub(crate) fn compare(&self, earlier: &Run, length: u32) -> Comparison {
+        self.inquiry().compare(&earlier.inquiry(), [&earlier.name, &self.name], length as usize)
+    }
+}
+
+/// Loads a run, and prints the answers that `ask` finds in it.
+fn answer(
+    input: &Input,
+    out: &mut Output,
+    ask: impl FnOnce(&Inquiry<'_>) -> anyhow::Result<Vec<Answer>>,
+) -> anyhow::Result<Status> {
+    let run = match Run::load(&input.files) {
+        Ok(run) => run,
+        Err((problem, status)) => {
+            print_error(&problem);
+            return Ok(status);
+        }
+    };
+    let answers = ask(&run.inquiry()).with_context(|| run.name.clone())?;
+    print(&answers, out)?;
+    Ok(run.status)
+}
+
+fn print(answers: &[Answer], out: &mut Output) -> anyhow::Result<()> {
+    let texts: Vec<String> = answers.iter().map(|answer| answer.render(out.width)).collect();
+    match texts.is_empty() {
+        true => out.line("The trace has no elections, faults or key/value operations."),
+        false => out.text(&texts.join("\n")),
+    }
+}
+
+pub(crate) fn summary(args: &SummaryArgs, out: &mut Output) -> anyhow::Result<Status> {
+    let max_operations = if args.all { usize::MAX } else { LISTED_OPERATIONS };
+    answer(&args.input, out, |inquiry| Ok(inquiry.summary(max_operations)))
+}
+
+pub(crate) fn elections(args: &ElectionsArgs, out: &mut Output) -> anyhow::Result<Status> {
+    answer(&args.input, out, |inquiry| {
+        let known = inquiry.raft_servers();
+        if known.is_empty() {
+            bail!("no server in this trace runs Raft; use `tracecheck log` to see its events");
+        }
+        if let Some(unknown) = args.node.iter().find(|server| !known.contains(server)) {
+            let names: Vec<String> = known.iter().map(Server::to_string).collect();
+            bail!("no Raft events of {unknown}; choose one of {}", names.join(", "));
+        }
+        let servers = if args.node.is_empty() { &known } else { &args.node };
+        Ok(servers.iter().map(|server| inquiry.elections(*server)).collect())
+    })
+}
+
+pub(crate) fn operation(args: &OperationArgs, out: &mut Output) -> anyhow::Result<Status> {
+    answer(&args.input, out, |inquiry| match inquiry.operation(args.op) {
+        Some(answer) => Ok(vec![answer]),
+        None => bail!("no operation {}; run `tracecheck summary --all` to list them", args.op),
+    })
+}
+
+pub(crate) fn diff(args: &DiffArgs, out: &mut Output) -> anyhow::Result<Status> {
+    if args.before == "-" && args.after == "-" {
+        bail!("cannot read both traces from standard input; save one to a file first");
+    }
+    let runs = [&args.before, &args.after].map(|path| Run::load(std::slice::from_ref(path)));
+    let (before, after) = match runs {
+        [Ok(before), Ok(after)] => (before, after),
+        [Err((problem, status)), _] | [_, Err((problem, status))] => {
+            print_error(&problem);
+            return Ok(status);
+        }
+    };
+
+    let Comparison { answer, continuations, .. } = after.compare(&before, args.limit);
+    let status = if continuations.is_some() { Status::Fail } else { Status::Pass };
+    let mut answers = vec![answer];
+    answers.extend(continuations.into_iter().flatten());
+    print(&answers, out)?;
+    Ok(status.worst(before.status).worst(after.status))
+}
