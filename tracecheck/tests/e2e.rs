@@ -5,6 +5,7 @@ mod cases;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod command;
 mod contract;
+mod runs;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod schema;
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
@@ -33,6 +34,15 @@ fn main() -> std::process::ExitCode {
         view::page::a_killed_leader_is_shown_as_down_until_it_restarts,
         view::page::tracing_logs_have_named_lanes_and_arrows,
         view::protocol::calls_are_named_and_can_be_filtered,
+        view::questions::the_summary_comes_first_and_leads_to_events,
+        view::questions::a_page_says_why_a_server_did_not_become_the_leader,
+        view::questions::a_page_says_what_happened_to_a_put,
+        view::questions::a_page_shows_where_two_runs_differ,
+        view::questions::search_takes_words_ids_and_times,
+        view::questions::a_link_restores_the_selection_and_the_filters,
+        view::questions::crosses_and_labels_stay_clear_of_other_lanes,
+        view::questions::many_clients_get_a_row_each_with_the_counterexample_first,
+        view::questions::the_side_panel_has_no_json_digests_or_backticks,
         view::shards::the_page_shows_the_groups_and_highlights_the_failing_shard,
         view::shards::the_story_of_a_shard_lists_each_entry_once,
         view::shiviz::every_record_is_in_the_log_with_a_correct_clock,

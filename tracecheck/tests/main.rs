@@ -1,5 +1,6 @@
 //! Tests for the judge: each rule has traces that yield pass, fail and unknown verdicts.
 
+mod answers;
 mod cases;
 mod cli;
 mod columns;
@@ -17,6 +18,7 @@ mod project;
 mod real;
 mod recorders;
 mod rules;
+mod runs;
 mod schema;
 mod script;
 mod sorted;

@@ -165,7 +165,10 @@ impl Inquiry<'_> {
     }
 
     fn event_line(&self, position: usize) -> Line {
-        let text = format!("{} {}", self.records[position].at.node, self.phrase(position));
+        let text = match self.records[position].at.node {
+            Node::Run | Node::Net => self.phrase(position),
+            node => format!("{node} {}", self.phrase(position)),
+        };
         self.line(position, escape_control(&text))
     }
 

@@ -146,7 +146,7 @@ impl Inquiry<'_> {
         // Without records of messages, nothing shows which votes the candidate had received.
         let voters = self.voters(attempt.candidate, attempt.start);
         let has_messages = attempt.exchanges.iter().any(|exchange| exchange.sent.is_some());
-        if voters.is_empty() || !has_messages || self.header.scripted.contains(&attempt.candidate) {
+        if voters.is_empty() || !has_messages || self.is_played_by_test(attempt.candidate) {
             return ending;
         }
         let has_voted = |voter: &&Server| match attempt.best_exchange(**voter) {
@@ -160,6 +160,12 @@ impl Inquiry<'_> {
         } else {
             format!("{ending}, with {votes} of the {quorum} votes that it needed")
         }
+    }
+
+    /// Such a server does not record what it receives. A project's header also lists its servers as
+    /// scripted, but has no voters.
+    fn is_played_by_test(&self, server: Server) -> bool {
+        self.header.scripted.contains(&server) && !self.header.voters.is_empty()
     }
 
     /// Returns a line for each set of voters that responded alike.
@@ -284,7 +290,9 @@ impl Inquiry<'_> {
         for (position, record) in self.records.iter().enumerate().skip(since).rev() {
             match &record.event {
                 _ if record.server() != Some(server) => {}
-                Event::CoordFail { .. } | Event::CoordElected { .. } => break,
+                Event::CoordFail { .. } | Event::Proposal { .. } | Event::CoordElected { .. } => {
+                    break;
+                }
                 Event::Recv { kind, from, armed, .. } if armed.contains(&Timer::Election) => {
                     last.get_or_insert((position, kind.phrase(), from));
                     count += 1;

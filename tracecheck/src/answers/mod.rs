@@ -62,7 +62,9 @@ impl Answer {
     pub fn render(&self, width: usize) -> String {
         let mut out = String::new();
         for part in wrap(&self.title, width).into_iter().chain(wrap(&self.conclusion, width)) {
-            out += &format!("{part}\n");
+            if !part.is_empty() {
+                out += &format!("{part}\n");
+            }
         }
 
         let stamp_width = self.lines.iter().map(|line| line.at.to_string().len()).max();

@@ -164,11 +164,11 @@ impl Inquiry<'_> {
         if let Some(earlier) = journey.announced.remove(&node) {
             match &self.records[earlier].event {
                 Event::PutResult { outcome: result, .. }
-                | Event::GetResult { outcome: result, .. } => {
-                    if kind.is_reply() {
-                        outcome = format!(": {}", shorten(result));
-                        journey.steps.remove(&earlier);
-                    }
+                | Event::GetResult { outcome: result, .. }
+                    if kind.is_reply() =>
+                {
+                    outcome = format!(": {}", shorten(result));
+                    journey.steps.remove(&earlier);
                 }
                 _ if kind == KvKind::Forward => drop(journey.steps.remove(&earlier)),
                 _ => {}

@@ -67,7 +67,10 @@ impl Inquiry<'_> {
 
         let is_loss = |event: &Event| matches!(event, Event::Lost { .. } | Event::RpcLost { .. });
         let losses = self.records.iter().filter(|record| is_loss(&record.event)).count();
-        let conclusion = format!("The trace records {}.", pluralize(losses as u64, "lost message"));
+        let conclusion = match losses {
+            0 => String::new(),
+            _ => format!("The trace records {}.", pluralize(losses as u64, "lost message")),
+        };
         let title = "Faults".to_owned();
         (losses > 0 || !lines.is_empty()).then_some(Answer { title, conclusion, lines })
     }

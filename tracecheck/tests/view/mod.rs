@@ -4,6 +4,7 @@ pub(crate) mod clients;
 pub(crate) mod command;
 pub(crate) mod page;
 pub(crate) mod protocol;
+pub(crate) mod questions;
 pub(crate) mod shards;
 pub(crate) mod shiviz;
 

@@ -162,6 +162,8 @@ pub(crate) fn omitted_events_are_reported() {
     let cut = cli.file("cut.jsonl", &text[..text.len() - 20]);
     cli.run(&["view", &cut]);
     browser.open(&cut.replace(".jsonl", ".html"));
+    assert!(browser.text("#overview").contains("cut off"), "{}", browser.text("#overview"));
+    browser.press_key("2");
     assert!(browser.text("#note").contains("cut off"), "{}", browser.text("#note"));
 }
 
@@ -213,6 +215,7 @@ pub(crate) fn lost_messages_end_in_a_cross() {
     script.push(tracecheck::schema::Node::Net, lost, None, None);
     let cli = Cli::new();
     browser.open(&page(&cli, &script.end(), &[]));
+    browser.press_key("2");
     assert_eq!(browser.eval("[messages.length, crosses.length]"), serde_json::json!([2, 2]));
     assert_eq!(
         browser.eval("data.gone.filter(([, lost]) => lost !== null).length"),

@@ -44,6 +44,7 @@ pub(crate) fn calls_are_named_and_can_be_filtered() {
     let cli = Cli::new();
     browser.open(&page(&cli, &run(), &[]));
     assert!(browser.text("#event").contains(" at 0.0000 s"), "{}", browser.text("#event"));
+    browser.press_key("2");
     browser.press_key("End");
     assert!(
         browser.text("#published").contains("keys") && browser.text("#beliefs").contains("leader")

@@ -119,7 +119,10 @@ impl Run {
     }
 
     pub(crate) fn compare(&self, earlier: &Run, length: u32) -> Comparison {
-        self.inquiry().compare(&earlier.inquiry(), [&earlier.name, &self.name], length as usize)
+        let paths = [earlier.name.as_str(), self.name.as_str()];
+        let files = paths.map(|path| path.rsplit(std::path::is_separator).next().unwrap_or(path));
+        let names = if files[0] == files[1] { paths } else { files };
+        self.inquiry().compare(&earlier.inquiry(), names, length as usize)
     }
 }
 

@@ -54,7 +54,9 @@ function readAddress() {
   if (["events", "all"].includes(view)) chosen.mode = view;
   updateRows();
   const event = eventWithStamp(fragment.get("event") ?? "");
-  choose(event < 0 ? sight.cursor : event, { centre: true });
+  const cursor = event < 0 ? sight.cursor : event;
+  // Centring an event that the link's filters hide would clear them.
+  choose(cursor, { centre: count > 0 && passes(cursor) });
   ask(fragment.get("ask") ?? "");
   showSummary(view === "summary");
 }

@@ -123,7 +123,7 @@ function answerSection([title, conclusion, lines]) {
 
 /** Warns that an answer may miss events. */
 function partialNote() {
-  if (!data.leftOut[0] && !data.leftOut[1]) return null;
+  if (!data.leftOut[0] && !data.leftOut[1]) return data.cut ? make("p", { className: "partial" }, data.cut) : null;
   return make("p", { className: "partial" }, "This page has only a part of the run, and its answers take that part for the " +
     "whole trace. The commands summary, elections and operation of tracecheck read all of it.");
 }
@@ -154,7 +154,7 @@ function fillSummary() {
   }
 
   const servers = lanes.filter(answerAbout).map((server) => questionButton(server, server));
-  const question = make("p", { id: "candidates", className: "questions" }, make("b", {}, "Why did it become the leader, or not?"), ...servers);
+  const question = make("p", { id: "candidates", className: "questions" }, make("b", {}, "Why did a server not become the leader?"), ...servers);
   fill(byId("overview"), partialNote(), servers.length ? question : null, ...answers.summary.map(answerSection));
 }
 

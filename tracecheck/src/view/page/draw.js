@@ -148,7 +148,8 @@ function drawBands(places) {
     pen.globalAlpha = 0.3;
     hatch(band.fault, left, width, top, bottom);
     pen.restore();
-    if (width >= 10) drawVerticalText(band.text, left + width / 2 + 0.5, top, bottom);
+    // Between narrow lanes, arrows would cross the text. The table of states has it.
+    if (!sight.labels || (band.fault !== "cut" && width >= 10)) drawVerticalText(band.text, left + width / 2 + 0.5, top, bottom);
   }
 }
 

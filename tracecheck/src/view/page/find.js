@@ -125,6 +125,7 @@ function fillIsolators() {
     bar.append(make("button", { value: name, title: withoutMarkup(meaning), onclick }, name, " ",
       make("span", {}, withoutMarkup(meaning).split(":")[0])));
   }
+  bar.hidden = bar.querySelectorAll("button").length < 2;
 }
 
 function showIsolators() {

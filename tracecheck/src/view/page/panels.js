@@ -113,7 +113,7 @@ function showBeliefs() {
   const indexes = cellsAt(i, [...logs.values()]);
   const row = (of) => {
     const now = belief(of, i), log = logs.get(of), down = faultAt(of, "down", i);
-    const other = faultAt(of, "paused", i) ? "paused" : faultAt(of, "cut", i) ? "links cut" : "";
+    const other = faultAt(of, "paused", i) ? "paused" : faultAt(of, "cut", i)?.text ?? "";
     const role = down ? "down" : !hasBegun(of, i) ? "not started" : data.scripted.includes(of) && !isOwnProtocol ? "simulated by test"
       : now ? ROLES[now.role] : "";
     const entries = indexes.length && log.last < indexes[0]

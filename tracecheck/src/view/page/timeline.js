@@ -13,28 +13,34 @@ const bars = answers.bars.map(([kind, row, from, to, label, term, subject]) => (
   kind, row: answers.texts[row], from, label: answers.texts[label], term, subject,
   start: time[from], end: to === null ? runEnd : Math.max(time[from], time[to]),
 }));
+/** The names of the operations that have no valid order. */
+const counterexample = new Set(data.clients.contradiction?.operations.map((op) => data.clients.operations[op].name));
 const barRows = groupBars();
 const barPitch = Math.min(barRows.length > 20 ? 13 : 24, MAX_TIMELINE_HEIGHT / barRows.length);
 const namesWidth = 14 + 6.5 * barRows.reduce((longest, row) => Math.max(longest, row.name.length), 6);
 /** The visible times, and the bar that the pointer or the keyboard has selected. */
 const period = { start: data.start, end: runEnd, bar: null };
-/** The names of the operations that have no valid order. */
-const counterexample = new Set(data.clients.contradiction?.operations.map((op) => data.clients.operations[op].name));
 
-/** Returns the rows: leaders, then servers, then clients. */
+/** Returns the rows: leaders, servers, the clients of the counterexample, and the other clients. */
 function groupBars() {
   const byName = new Map();
   for (const bar of bars) {
-    const rank = { leader: 0, noLeader: 0, fault: 1 }[bar.kind] ?? 2;
-    if (!byName.has(bar.row)) byName.set(bar.row, { name: bar.row, rank, bars: [] });
-    byName.get(bar.row).bars.push(bar);
+    const rank = { leader: 0, noLeader: 0, fault: 1 }[bar.kind] ?? 3;
+    if (!byName.has(bar.row)) byName.set(bar.row, []);
+    // Two servers can consider themselves the leader at once, and faults can overlap.
+    const siblings = byName.get(bar.row);
+    let row = siblings.find((one) => rank > 1 || one.bars.at(-1).end <= bar.start);
+    if (!row) siblings.push(row = { name: bar.row, rank, bars: [] });
+    row.bars.push(bar);
+    if (counterexample.has(bar.subject)) row.rank = 2;
   }
   const names = new Intl.Collator("en", { numeric: true });
-  return [...byName.values()].sort((a, b) => a.rank - b.rank || names.compare(a.name, b.name));
+  return [...byName.values()].flat().sort((a, b) => a.rank - b.rank || names.compare(a.name, b.name));
 }
 
 function plotWidth() { return timeline.clientWidth - namesWidth - TIMELINE_MARGIN; }
 function timeToX(t) { return namesWidth + (t - period.start) / (period.end - period.start) * plotWidth(); }
+function isInPeriod(bar) { return bar.end >= period.start && bar.start <= period.end; }
 function xToTime(x) { return period.start + (x - namesWidth) / plotWidth() * (period.end - period.start); }
 
 /** Shows a period of this length, as far as it is within the run. */
@@ -70,17 +76,13 @@ function drawTimeline() {
   drawAxis(tall);
   barRows.forEach((row, index) => {
     const y = TIMELINE_HEAD + index * barPitch;
-    const isMarked = row.bars.some((bar) => counterexample.has(bar.subject));
-    brush.font = `${isMarked ? 700 : 400} 11px ${FONT}`;
-    brush.fillStyle = isMarked ? colours.bad : colours.text;
+    const marked = row.bars.filter((bar) => counterexample.has(bar.subject) && isInPeriod(bar));
+    brush.font = `${marked.length ? 700 : 400} 11px ${FONT}`;
+    brush.fillStyle = marked.length ? colours.bad : colours.text;
     brush.fillText(row.name, 0, y + barPitch / 2);
 
-    for (const bar of row.bars) {
-      // Two servers can consider themselves the leader at once, and faults can overlap.
-      const isOverlapping = row.rank < 2 && row.bars.some((other) => other.from < bar.from && other.end > bar.start);
-      const inset = isOverlapping ? barPitch * 0.4 : 0;
-      if (bar.end >= period.start && bar.start <= period.end) drawBar(bar, y + 1 + inset, barPitch - 2 - inset);
-    }
+    for (const bar of row.bars) if (isInPeriod(bar)) drawBar(bar, y + 1, barPitch - 2);
+    if (marked.length === 1) nameMarkedBar(marked[0], y + barPitch / 2);
   });
 }
 
@@ -92,7 +94,9 @@ function drawAxis(tall) {
 
   brush.font = `11px ${FONT}`;
   brush.textAlign = "center";
-  for (let t = Math.ceil(period.start / spacing) * spacing; t <= period.end; t += spacing) {
+  const first = Math.ceil(period.start / spacing) * spacing;
+  for (let tick = 0; tick * spacing <= period.end - first; tick++) {
+    const t = first + tick * spacing;
     const text = data.lines ? `line ${t}` : `${(t / 1e9).toFixed(decimals)} s`;
     const x = timeToX(t);
     brush.fillStyle = colours.line;
@@ -133,6 +137,18 @@ function drawBar(bar, y, tall) {
   brush.fillText(fitText(brush, bar.label, width - 7), left + 4, y + tall / 2 + 0.5);
 }
 
+/** Writes an operation of the counterexample next to its bar, if the bar is too short for it. */
+function nameMarkedBar(bar, y) {
+  brush.font = `700 11px ${FONT}`;
+  const width = brush.measureText(bar.label).width + 6, left = timeToX(bar.start), right = timeToX(bar.end);
+  const x = right + width < timeline.clientWidth ? right + 1 : left - width - 1;
+  if (right - left > width || x < namesWidth) return;
+  brush.fillStyle = colours.paper;
+  brush.fillRect(x, y - barPitch / 2, width, barPitch);
+  brush.fillStyle = colours.bad;
+  brush.fillText(bar.label, x + 3, y + 0.5);
+}
+
 function selectBar(bar) {
   if (!bar || bar === period.bar) return;
   period.bar = bar;
@@ -160,12 +176,12 @@ function openBar(bar) {
 /** Moves the selection within its row, or to another row. */
 function moveBar(along, across) {
   const current = period.bar ?? barRows[0].bars[0];
-  const index = barRows.findIndex((row) => row.name === current.row), own = barRows[index].bars;
+  const index = barRows.findIndex((row) => row.bars.includes(current)), own = barRows[index].bars;
   if (!period.bar) selectBar(current);
   else selectBar(across ? closestBar(barRows[index + across], current.start) : own[own.indexOf(current) + along]);
 
   const length = period.end - period.start;
-  if (period.bar.end < period.start || period.bar.start > period.end) setPeriod(period.bar.start - length / 4, length);
+  if (!isInPeriod(period.bar)) setPeriod(period.bar.start - length / 4, length);
 }
 
 const TIMELINE_KEYS = {

@@ -1,0 +1,259 @@
+//! `summary`, `elections`, `operation` and `diff`, and what `log` knows of operations and entries.
+
+use crate::command::Cli;
+use crate::runs::{before_and_after, lose, lost_reply, no_leader, overwritten_put};
+use crate::script::{Script, done, op, put, s};
+use tracecheck::schema::{Action, Event, Kind, Node, Timer};
+use tracecheck_rules::Rule;
+use tracecheck_rules::recorded::{rules_event, settled_event};
+
+/// Runs a command on a trace, and returns its output with single spaces.
+fn ask(script: &Script, command: &str, options: &[&str]) -> String {
+    let cli = Cli::new();
+    let output = cli.run(&[&[command, &cli.file("run.jsonl", script.text())], options].concat());
+    assert_eq!(output.err, "");
+    output.out.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn assert_says(text: &str, parts: &[&str]) {
+    let mut rest = text;
+    for part in parts {
+        let found = rest.split_once(part);
+        rest = found.unwrap_or_else(|| panic!("`{part}` is missing or out of order:\n{text}")).1;
+    }
+}
+
+#[test]
+fn a_summary_has_leaders_faults_overwrites_and_operations() {
+    let summary = ask(&overwritten_put(), "summary", &[]);
+    assert_says(
+        &summary,
+        &[
+            "2 terms had a leader.",
+            "s1 leads term 1",
+            "s2 leads term 2",
+            "s1 overwrites 2 (t1) with 2 (t2), which removes c4/1",
+            "1 operation: 1 without a result.",
+        ],
+    );
+
+    let real = ask(&Script::with_killed_leader(false).on_real_clocks(), "summary", &[]);
+    assert_says(&real, &["s1 leads term 1", "no leader (5.0", "s2 leads term 2", "s1: down"]);
+    assert_says(
+        &ask(&no_leader(), "summary", &[]),
+        &[
+            "No leader was ever elected. s2, 3 elections for terms 2–4",
+            "no winner in terms 2–6",
+            "3 lost messages",
+        ],
+    );
+}
+
+#[test]
+fn elections_name_refusals_losses_and_late_replies() {
+    assert_says(
+        &ask(&no_leader(), "elections", &["--node", "s2"]),
+        &[
+            "s2 never became the leader, in 5 attempts.",
+            "3 elections for terms 2–4, the last at",
+            "timed out, with 1 of the 2 votes that it needed",
+            "s1: refused (s2's log is empty, but the voter's ends with entry 1 of term 1)",
+            "s3: the request was lost (the link is cut)",
+            "election for term 5: timed out",
+            "s3: granted; the reply arrived after the attempt had ended",
+            "election for term 6: undecided when the trace ends",
+        ],
+    );
+}
+
+#[test]
+fn elections_show_ignored_votes_and_timers_that_never_fire() {
+    let mut script = Script::started(3);
+    script.campaign(1, 1).grant(1, 2, 1).recv(1, 2).campaign(1, 2);
+    script.send(1, Kind::VoteRequest, 3, 2).recv_resetting_timers(3, 1, &[Timer::Election]);
+    assert_says(
+        &ask(&script.end(), "elections", &[]),
+        &[
+            "timed out, although it had 2 of 3 votes, a majority",
+            "s3: received the request, but did not answer",
+            "s3 never asked for votes.",
+            "a RequestVote RPC from s1 restarted its election timer",
+        ],
+    );
+}
+
+#[test]
+fn a_message_is_called_lost_only_if_a_record_says_so() {
+    let mut script = Script::started(3);
+    script.crash(3).campaign(1, 1).send(1, Kind::VoteRequest, 3, 1).grant(1, 2, 1);
+    lose(&mut script, Some(Kind::VoteReply), 2, 1);
+    assert_says(
+        &ask(&script.end(), "elections", &["--node", "s1"]),
+        &[
+            "s2: granted; the reply was lost",
+            "s3: the request has no recorded arrival (s3 was down)",
+        ],
+    );
+}
+
+#[test]
+fn elections_of_other_recorders_claim_nothing_about_messages() {
+    let mut script = Script::started(3);
+    script.campaign(1, 1).confirm(2, 1, 1).refuse(3, 1, 1, None).campaign(1, 2);
+    script.header.kit = "my-raft".to_owned();
+    script.records.iter_mut().for_each(|record| record.state = None);
+    let text = ask(&script.end(), "elections", &["--node", "s1"]);
+    assert_says(
+        &text,
+        &["election for term 1: timed out 0.0", "s2: granted 0.0", "s3: refused 0.0"],
+    );
+}
+
+#[test]
+fn an_entry_that_was_never_executed_is_traced_to_its_overwrite() {
+    assert_says(
+        &ask(&overwritten_put(), "operation", &["c4/1"]),
+        &[
+            "It has not returned when the trace ends",
+            "Its entry 2 of term 1 was overwritten on s1, and never committed.",
+            "attempt 1: c4 sends it to s2",
+            "s2 forwards it to s1",
+            "s1, the coordinator of term 1, receives it from s2",
+            "s1 appends it as entry 2 of term 1",
+            "s1 loses entry 2",
+            "s2 commits a different entry at index 2",
+        ],
+    );
+
+    // Another server might still have a copy, so only a rival commit proves "never".
+    let mut script = overwritten_put();
+    script.records.retain(|record| record.event.action() != Action::CoordCommit);
+    assert_says(&ask(&script, "operation", &["c4/1"]), &["on s1; no commit is recorded."]);
+}
+
+#[test]
+fn an_operation_shows_where_its_reply_went() {
+    assert_says(
+        &ask(&lost_reply(), "operation", &["c1/1"]),
+        &[
+            "ms: unknown. Its client made 2 attempts. Its entry 2 of term 1 was committed",
+            "s1 executes entry 2: ok",
+            "s1 replies to s2: ok; the reply was lost (the link is cut)",
+            "attempt 2: c1 sends it to s3; the request has no recorded arrival",
+            "s2 replies to c1: unknown",
+        ],
+    );
+}
+
+#[test]
+fn diff_shows_the_first_difference_and_both_continuations() {
+    let cli = Cli::new();
+    let [before, after] = before_and_after();
+    cli.file("before.jsonl", before.text());
+    cli.file("after.jsonl", after.text());
+    let output = cli.run(&["diff", "before.jsonl", "after.jsonl"]);
+    assert_eq!(output.code, 1);
+    assert_says(
+        &output.out,
+        &[
+            "differ after 7 events",
+            "Then in before.jsonl",
+            "s2 votes for s1",
+            "Then in after.jsonl",
+            "s3 votes for s1",
+        ],
+    );
+    assert_eq!(cli.run(&["diff", "after.jsonl", "after.jsonl"]).code, 0);
+
+    let difference_after = |change: fn(&mut Script)| {
+        let mut changed = before.clone();
+        change(&mut changed);
+        ask(&changed, "diff", &[&cli.file("before.jsonl", before.text())])
+    };
+    assert_says(&difference_after(|it| it.records[3].t_ns += 500_000), &["0.5 ms earlier"]);
+    assert_says(&difference_after(|it| it.records.truncate(5)), &["run.jsonl ends there"]);
+    let text = difference_after(|it| it.records[3].state.as_mut().expect("a state").term = 9);
+    assert_says(&text, &["the server's term is 9 in run.jsonl and 1 in before.jsonl"]);
+}
+
+#[test]
+fn log_says_which_entries_a_write_removes() {
+    let mut script = Script::of(1);
+    script.start_with(1, 2, &[(1, 1, 0), (2, 1, 5), (3, 2, 6)]);
+    script.write(1, &[(3, 2, 6), (4, 2, 7)]).write(1, &[(2, 1, 5)]);
+    script.write(1, &[(1, 1, 0), (2, 3, 8)]).write(1, &[(3, 3, 9)]);
+    assert_says(
+        &ask(&script.end(), "log", &[]),
+        &[
+            "appends 3–4 (t2)",
+            "removes 3–4 (t2)",
+            "overwrites 2 (t1) with 2 (t3)",
+            "appends 3 (t3)",
+        ],
+    );
+}
+
+#[test]
+fn log_filters_by_operation_key_and_term() {
+    let mut script = Script::coordinated();
+    for (number, key) in [(1, "x"), (2, "y")] {
+        let (id, call, digest) = (op(1, number), put(key, "v"), 70 + number);
+        script.arrives(id, &call, 1).commits((number + 1, 1, digest));
+        script.executes(1, (number + 1, digest), id, &call, done()).answers(id, &call, 1, done());
+    }
+    let script = script.election(2, 3, 2).closed();
+
+    let by_op = ask(&script, "log", &["--op", "c1/2"]);
+    assert_says(&by_op, &["invokes c1/2", "appends 3", "commits 3", "returns c1/2"]);
+    assert!(!by_op.contains("c1/1") && !by_op.contains("appends 2"), "{by_op}");
+    assert_eq!(ask(&script, "log", &["--key", "y"]), by_op);
+    let by_term = ask(&script, "log", &["--term", "2"]);
+    assert!(by_term.contains("LEADER t2") && !by_term.contains("t1"), "{by_term}");
+    assert_says(&ask(&script, "log", &["--key", "z"]), &["no event matches"]);
+}
+
+#[test]
+fn a_project_without_a_leader_is_not_blamed_for_a_typo() {
+    let rule = Rule::named("answered", "Every request is stored.").leads_to("Ask", "Stored");
+    let logged = Event::Logged { name: "Ask".to_owned(), fields: [].into(), span: None };
+    let check = |elect: fn(&mut Script)| {
+        let mut script = Script::of(3);
+        script.header.scripted = std::mem::take(&mut script.header.voters);
+        script.emit(Node::Run, rules_event([&rule]));
+        script.each(1..=3, |script, server| {
+            script.emit(s(server), Event::NodeStart {}).start(server)
+        });
+        script.then(elect).emit(s(1), logged.clone());
+        script.later(60, |script| _ = script.emit(Node::Run, settled_event()));
+        ask(&script.end(), "check", &[])
+    };
+
+    let text = check(|script| _ = script.campaign(1, 1));
+    assert_says(&text, &["Raft never elected a leader.", "election: No leader was ever elected."]);
+    assert!(!text.contains("spelling"), "{text}");
+    assert_says(&check(|script| _ = script.election(1, 2, 1)), &["Check the spelling"]);
+}
+
+#[test]
+fn wrong_questions_get_one_line_and_traces_never_control_the_terminal() {
+    let cli = Cli::new();
+    let text = lost_reply().text().replace("the link is cut", "\\u001b[2J");
+    cli.file("run.jsonl", text.replace("\"k\"", "\"\\u001b[1m\""));
+    for (arguments, advice) in [
+        (&["operation", "run.jsonl", "c9/9"][..], "summary --all"),
+        (&["elections", "run.jsonl", "--node", "s9"], "choose one of s1, s2, s3"),
+        (&["diff", "run.jsonl", "missing.jsonl"], "check the path"),
+    ] {
+        let output = cli.run(arguments);
+        assert_eq!((output.code, output.err.lines().count()), (2, 1), "{}", output.err);
+        assert_says(&output.err, &[advice]);
+    }
+    let output = cli.run(&["operation", "run.jsonl", "c1/1"]).out;
+    assert!(output.contains("[2J") && !output.contains('\u{1b}'), "{output}");
+
+    cli.file("cut.jsonl", &text[..text.len() - 20]);
+    assert_eq!(cli.run(&["summary", "cut.jsonl"]).code, 3);
+    cli.file("empty.jsonl", Script::of(3).text());
+    assert_says(&cli.run(&["summary", "empty.jsonl"]).out, &["no elections"]);
+}
