@@ -10,7 +10,7 @@ use owo_colors::OwoColorize;
 use std::ops::Range;
 use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Node, Record, Stamp};
-use tracecheck::{ColumnOptions, Overall, Verdict};
+use tracecheck::{ColumnOptions, Overall, Overwrites, Verdict};
 
 /// The width of the marker and time columns of a table. The pages show the script's lines instead
 /// of times.
@@ -253,13 +253,20 @@ struct Run<'a> {
     demo: &'a Demo<'a>,
     recording: &'a Recording,
     views: ClusterView,
+    logs: Overwrites,
     name: &'static str,
 }
 
 impl<'a> Run<'a> {
     /// Applies the records before the first line.
     fn start(demo: &'a Demo<'a>, recording: &'a Recording, name: &'static str) -> Run<'a> {
-        let mut run = Run { demo, recording, views: ClusterView::new(&recording.header), name };
+        let mut run = Run {
+            demo,
+            recording,
+            views: ClusterView::new(&recording.header),
+            logs: Overwrites::default(),
+            name,
+        };
         run.skip(0..1);
         run
     }
@@ -269,6 +276,7 @@ impl<'a> Run<'a> {
         let records = self.recording.lines.get(lines).into_iter().flatten().flatten();
         for record in records {
             self.views.update(record);
+            self.logs.observe(record);
         }
     }
 
@@ -319,10 +327,12 @@ impl<'a> Run<'a> {
         out: &mut String,
     ) {
         let mut rows = String::new();
-        for record in records_to_show(line.verb(), records) {
-            table.row(record, &mut rows);
-        }
+        let shown: Vec<Stamp> = records_to_show(line.verb(), records).map(|it| it.at).collect();
         for record in records {
+            let overwrite = self.logs.observe(record);
+            if shown.contains(&record.at) {
+                table.row_with(record, overwrite, &mut rows);
+            }
             self.views.update(record);
         }
         out.push_str(&strip_time_column(&rows));
