@@ -6,7 +6,7 @@ use crate::scenario::Run;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::story::{Story, shard_of_failure};
-use tracecheck::{ColumnOptions, Witness, columns};
+use tracecheck::{ColumnOptions, Witness, columns_of_run};
 use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 
 /// Maximum number of lines in the table, so that a report fits on one screen.
@@ -278,7 +278,11 @@ fn draw(run: &Run, selected: &BTreeSet<usize>, witnesses: &[Witness], width: usi
         text.push_str(&format!("{separator}{note}"));
     }
     let options = ColumnOptions { width, notes, ..ColumnOptions::default() };
-    let mut out = if records.is_empty() { String::new() } else { columns(&records, &options) };
+    let mut out = if records.is_empty() {
+        String::new()
+    } else {
+        columns_of_run(&run.records, &records, &options)
+    };
     // A witness's record may be missing from the run.
     for Witness { at, note } in
         witnesses.iter().filter(|witness| records.iter().all(|record| record.at != witness.at))

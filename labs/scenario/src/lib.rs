@@ -46,6 +46,7 @@ mod panics;
 mod planted_violation;
 mod platform;
 mod process;
+mod questions;
 mod renamed;
 mod report;
 mod rerun;

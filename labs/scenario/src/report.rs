@@ -45,14 +45,21 @@ const LABEL_WIDTH: usize = 14;
 /// Indentation of the events.
 const INDENT: &str = "  ";
 
-/// Renders the report. The table of events gives up some rows for the server's fields, which are
-/// cut short if the report would still not fit on a screen.
+/// Renders the report. The table of events gives up some rows for an answer and for the server's
+/// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
-    let plain = render_with(failed, failure, event_table::MAX_LINES, "");
+    let mut table_lines = event_table::MAX_LINES;
+    let mut plain = render_with(failed, failure, table_lines, "");
+    while failure.answer.is_some()
+        && plain.lines().count() > MAX_LINES
+        && table_lines > MIN_TABLE_LINES
+    {
+        table_lines -= 2;
+        plain = render_with(failed, failure, table_lines, "");
+    }
     let Some(fields) = &failure.fields else { return plain };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
 
-    let mut table_lines = event_table::MAX_LINES;
     let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
@@ -100,6 +107,9 @@ fn render_with(
     {
         append_row(&mut out, "faults", &faults);
     }
+    if let Some(answer) = &failure.answer {
+        append_row(&mut out, answer.label, &answer.text);
+    }
     let print_count = event_table::print_positions(&run.records).count();
     if print_count > event_table::MAX_PRINTS {
         let text = format!(
@@ -120,6 +130,9 @@ fn render_with(
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
+        if let (Ok(path), Some(answer)) = (trace, &failure.answer) {
+            append_unwrapped_row(&mut out, "details", &answer.command(path));
+        }
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
             let command = format!(
                 "cargo tracecheck shard {} {shard}",

@@ -10,7 +10,8 @@ use crate::output;
 use crate::run::run_inspected;
 use crate::scenario::{Run, Scenario};
 use crate::text::seconds;
-use tracecheck_schema::{Event, Node, Record};
+use tracecheck::answers::{Difference, first_difference};
+use tracecheck_schema::Record;
 
 /// Why the same seed can produce a different run, even though it controls clocks, randomness and
 /// hash order.
@@ -52,44 +53,12 @@ pub(crate) fn find_difference(
     if first.records == second.records {
         return None;
     }
-    let first = without_prints(&first.records);
-    let second = without_prints(&second.records);
-    if first == second {
-        return None;
-    }
-    let index = (first.iter().zip(&second))
-        .position(|(left, right)| left != right)
-        .unwrap_or(first.len().min(second.len()));
-
+    let Difference { common, positions, .. } = first_difference(&first.records, &second.records)?;
     Some(format!(
-        "The first {index} records are the same. Then the first run has {}, and the second has {}.",
-        describe(first.get(index)),
-        describe(second.get(index))
+        "The first {common} records are the same. Then the first run has {}, and the second has {}.",
+        describe(positions[0].map(|position| &first.records[position])),
+        describe(positions[1].map(|position| &second.records[position]))
     ))
-}
-
-/// Returns the records as if the code had printed nothing. Printed text can differ harmlessly
-/// between runs, for example if it contains an address.
-fn without_prints(records: &[Record]) -> Vec<Record> {
-    let mut omitted_count = 0;
-    let mut filtered = Vec::with_capacity(records.len());
-    for record in records {
-        let mut record = record.clone();
-        match &mut record.event {
-            Event::Printed { .. } => {
-                omitted_count += 1;
-                continue;
-            }
-            Event::RunEnd { records, .. } => *records -= omitted_count,
-            _ => {}
-        }
-        // The network's recorder includes the printed lines in its numbering.
-        if record.at.node == Node::Net {
-            record.at.seq -= omitted_count;
-        }
-        filtered.push(record);
-    }
-    filtered
 }
 
 fn describe(record: Option<&Record>) -> String {

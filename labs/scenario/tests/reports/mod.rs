@@ -14,6 +14,7 @@ tests! {
     a_panic_in_a_library_names_its_caller,
     the_failing_step_shows_its_fields,
     a_request_without_an_answer_shows_what_stranded_it,
+    a_missing_leader_is_explained,
     an_expectation_shows_its_witness,
     kit_panics_are_reported_as_kit_bugs,
     irreproducible_runs_show_the_difference,
@@ -137,7 +138,18 @@ fn a_request_without_an_answer_shows_what_stranded_it() {
             "^ forwarded to s1",
             "^ s1 is no longer",
             "^ knows that s3 is",
+            "operation c1/7: It has not returned when the trace ends",
+            ".jsonl c1/7",
         ] {
+            assert_contains(&join_lines(&report), part);
+        }
+    }
+}
+
+fn a_missing_leader_is_explained() {
+    let causes = ["s2, 2 elections for terms 2–3", "No server asked for votes in that time."];
+    for (report, cause) in both_reports("lab2a_02_leaderless").into_iter().zip(causes) {
+        for part in ["election There has been no leader since", cause, "tracecheck elections"] {
             assert_contains(&join_lines(&report), part);
         }
     }

@@ -1,4 +1,4 @@
-//! Scenarios whose reports show a server's fields, or a request without an answer.
+//! Scenarios whose reports show a server's fields, a request without an answer, or a missing leader.
 
 use crate::fake::trace::{Trace, follower, header, leader};
 use crate::fake::{S1, S2, S3};
@@ -7,11 +7,17 @@ use scenario::{Abort, Ending, Run, Scenario, Setting, unmet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tracecheck::Witness;
-use tracecheck_schema::{Event, KvCall, KvKind, Node, Op, Record, Server, Stamp, Timer};
+use tracecheck_schema::{
+    Event, KvCall, KvKind, Node, Op, Record, Role, Server, Stamp, State, Timer,
+};
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, run| Scenario { rules: &[], ..crate::fake::scenario(name, run) };
-    vec![scenario("lab2a_01_fields", steps), scenario("lab3a_01_stranded", stranded)]
+    vec![
+        scenario("lab2a_01_fields", steps),
+        scenario("lab3a_01_stranded", stranded),
+        scenario("lab2a_02_leaderless", leaderless),
+    ]
 }
 
 #[derive(Debug)]
@@ -109,4 +115,23 @@ fn stranded(seed: u64) -> Run {
     };
     // The judge would reject this abridged trace.
     Run { records: trace.records, ..Run::from_records(header("stranded", seed), vec![], ending) }
+}
+
+/// The leader s1 steps down. With seed 0, s2 then stands three times; with seed 1, no server does.
+fn leaderless(seed: u64) -> Run {
+    let mut trace = Trace::elected(seed);
+    trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, follower(1, None, None), None);
+    for term in (2..5).filter(|_| seed == 0) {
+        let state = State { role: Role::Candidate, ..follower(term, Some(S2), None) };
+        trace.push(S2, Event::CoordFail { server_id: S2 }, state, None);
+        trace.push(S2, Event::Proposal { server_id: S2, term }, state, None);
+    }
+    trace.push(S3, Event::TimerFired { timer: Timer::Quorum }, follower(1, None, None), None);
+    let virtual_ns = 5_000_000_000;
+    trace.records.last_mut().expect("it was just added").t_ns = virtual_ns;
+
+    let ending =
+        Ending::Expectation(unmet("§5.2", "There is no leader.", "One should be.", vec![]));
+    let run = Run::from_records(header("leaderless", seed), vec![], ending);
+    Run { records: trace.records, virtual_ns, ..run }
 }
