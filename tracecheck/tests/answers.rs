@@ -3,7 +3,7 @@
 use crate::command::Cli;
 use crate::runs::{before_and_after, lose, lost_reply, no_leader, overwritten_put};
 use crate::script::{Script, done, op, put, s};
-use tracecheck::schema::{Action, Event, Kind, Node, Timer};
+use tracecheck::schema::{Action, Event, Kind, KvOutcome, Node, Timer};
 use tracecheck_rules::Rule;
 use tracecheck_rules::recorded::{rules_event, settled_event};
 
@@ -81,6 +81,25 @@ fn elections_show_ignored_votes_and_timers_that_never_fire() {
             "a RequestVote RPC from s1 restarted its election timer",
         ],
     );
+}
+
+#[test]
+fn a_missing_leader_is_not_blamed_on_a_server_that_reaches_nobody() {
+    let mut script = Script::started(3);
+    script.campaign(1, 1).send(1, Kind::VoteRequest, 2, 1);
+    assert_says(&ask(&script.clone().end(), "summary", &[]), &["s2 and s3 did not ask for votes"]);
+
+    let text = ask(&script.crash(1).crash(2).crash(3).end(), "summary", &[]);
+    assert!(!text.contains("was ever elected"), "{text}");
+}
+
+#[test]
+fn a_committed_entry_does_not_hide_that_it_was_refused() {
+    let (id, call) = (op(1, 1), put("k", "v"));
+    let mut script = Script::coordinated();
+    script.arrives(id, &call, 1).commits((2, 1, 7));
+    script.executes(1, (2, 7), id, &call, KvOutcome::Failed {});
+    assert_says(&ask(&script, "operation", &["c1/1"]), &["committed", "refused to execute it."]);
 }
 
 #[test]
@@ -230,7 +249,7 @@ fn a_project_without_a_leader_is_not_blamed_for_a_typo() {
     };
 
     let text = check(|script| _ = script.campaign(1, 1));
-    assert_says(&text, &["Raft never elected a leader.", "election: No leader was ever elected."]);
+    assert_says(&text, &["election: No leader was ever elected.", "Raft never elected a leader."]);
     assert!(!text.contains("spelling"), "{text}");
     assert_says(&check(|script| _ = script.election(1, 2, 1)), &["Check the spelling"]);
 }

@@ -59,37 +59,66 @@ impl Inquiry<'_> {
     }
 
     /// If the run ends with a long time without a leader, or never had one, says since when, and
-    /// what the most frequent attempt in that time ran into.
+    /// what stood in the way. Ignores a cluster whose servers are all down.
     pub fn missing_leader(&self) -> Option<String> {
         let bars = self.leadership_bars();
-        let gap = bars.iter().find(|bar| bar.kind == BarKind::NoLeader && bar.to.is_none())?;
-        let had_leader = bars.iter().any(|bar| bar.kind == BarKind::Leader && bar.row == gap.row);
-        if had_leader && self.elapsed(gap.from, self.records.len() - 1) < MIN_STALL_NS {
-            return None;
+        for gap in bars.iter().filter(|bar| bar.kind == BarKind::NoLeader && bar.to.is_none()) {
+            let had_leader =
+                bars.iter().any(|bar| bar.kind == BarKind::Leader && bar.row == gap.row);
+            let mut servers = self.raft_servers();
+            servers.retain(|server| {
+                self.group((*server).into()) == gap.group
+                    && self.is_running_at_end(*server)
+                    && !self.is_played_by_test(*server)
+            });
+            if servers.is_empty() || (had_leader && self.length(gap) < MIN_STALL_NS) {
+                continue;
+            }
+
+            let scope = gap.group.map_or_else(String::new, |group| format!(" in {group}"));
+            let cause = self.describe_obstacle(&servers, gap.from);
+            return Some(match had_leader {
+                true => format!(
+                    "There has been no leader{scope} since {}. {cause}",
+                    self.time(gap.from)
+                ),
+                false => format!("No leader was ever elected{scope}. {cause}"),
+            });
         }
-        let scope = gap.group.map_or_else(String::new, |group| format!(" in {group}"));
-        let mut text = match had_leader {
-            true => format!("There has been no leader{scope} since {}.", self.time(gap.from)),
-            false => format!("No leader was ever elected{scope}."),
+        None
+    }
+
+    /// Describes the most frequent attempt of these servers from position `since` on. If that
+    /// reached no voter while most servers did not even try, describes their timers instead.
+    fn describe_obstacle(&self, servers: &[Server], since: usize) -> String {
+        let mut folds = Vec::new();
+        let mut idle = Vec::new();
+        for server in servers.iter().rev() {
+            let own = self.fold_attempts(*server, since);
+            if own.is_empty() {
+                idle.insert(0, *server);
+            }
+            folds.extend(own);
+        }
+
+        let reached_voter = |fold: &Fold<'_>| {
+            let mut exchanges = fold.attempts[0].exchanges.iter();
+            exchanges.any(|exchange| exchange.received.is_some() || exchange.decision.is_some())
+        };
+        let fold = folds.iter().max_by_key(|fold| (reached_voter(fold), fold.attempts.len()));
+        let Some(fold) = fold.filter(|fold| reached_voter(fold) || idle.len() * 2 <= servers.len())
+        else {
+            let names: Vec<String> = idle.iter().map(Server::to_string).collect();
+            let timer = self.describe_timer(idle[0], since);
+            return format!("{} did not ask for votes in that time. {timer}", join_and(&names));
         };
 
-        let mut servers = self.raft_servers();
-        servers.retain(|server| self.group((*server).into()) == gap.group);
-        let folds = servers.iter().rev().flat_map(|server| self.fold_attempts(*server, gap.from));
-        let Some(fold) = folds.max_by_key(|fold| fold.attempts.len()) else {
-            text += " No server asked for votes in that time.";
-            let running = servers.iter().find(|server| self.is_running_at_end(**server));
-            if let Some(server) = running {
-                text += &format!(" {}", self.describe_timer(*server, gap.from));
-            }
-            return Some(text);
-        };
         let candidate = fold.attempts[0].candidate;
-        text += &format!(" {candidate}, {}: {}.", self.name_attempts(&fold), fold.outcome);
+        let mut text = format!("{candidate}, {}: {}.", self.name_attempts(fold), fold.outcome);
         for response in &fold.responses {
             text += &format!(" {}.", response.text);
         }
-        Some(text)
+        text
     }
 
     fn is_running_at_end(&self, server: Server) -> bool {

@@ -4,7 +4,7 @@ use super::{Answer, Inquiry, Line};
 use indexmap::IndexMap;
 use std::collections::BTreeMap;
 use tracecheck_judge::wording::{ellipsize, escape_control, join_and, pluralize, role_name};
-use tracecheck_schema::{EntryId, Event, Index, KvKind, KvOutcome, Node, Op, Role, Term};
+use tracecheck_schema::{EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node, Op, Role, Term};
 
 /// The maximum length of a call or an outcome, in characters.
 const MAX_TEXT_CHARS: usize = 50;
@@ -25,7 +25,10 @@ struct Journey {
     /// The lines, by the position of their records.
     steps: BTreeMap<usize, Line>,
     attempts: u64,
-    entries: IndexMap<(Index, Term), Entry>,
+    /// A client may try several groups, each with its own log.
+    entries: IndexMap<(Option<GroupId>, Index, Term), Entry>,
+    /// Whether the first execution of each entry succeeded.
+    executions: BTreeMap<(Option<GroupId>, Index), bool>,
     /// Each server's last forward or result, whose message is the next that it sends.
     announced: BTreeMap<Node, usize>,
     /// The last message that has not arrived.
@@ -54,7 +57,9 @@ impl Inquiry<'_> {
         let entries = std::mem::take(&mut journey.entries);
         let mut fates: Vec<String> = entries
             .iter()
-            .map(|(id, entry)| self.describe_fate(&mut journey, *id, entry))
+            .map(|((_, index, term), entry)| {
+                self.describe_fate(&mut journey, (*index, *term), entry)
+            })
             .collect();
         if fates.len() > 3 {
             let committed = entries.values().filter(|entry| entry.committed.is_some()).count();
@@ -65,6 +70,9 @@ impl Inquiry<'_> {
             fates.push("No log entry is known to hold it.".to_owned());
         }
         sentences.extend(fates);
+        if !journey.executions.is_empty() && journey.executions.values().all(|is_ok| !is_ok) {
+            sentences.push("The service refused to execute it.".to_owned());
+        }
         sentences.extend(journey.last_loss.take());
 
         let lines = fold_repetitions(journey.steps.into_values());
@@ -214,34 +222,36 @@ impl Inquiry<'_> {
     fn follow_entry(&self, journey: &mut Journey, op: Op, position: usize) {
         let record = &self.records[position];
         let node = record.at.node;
+        let group = self.group(node);
         match &record.event {
             Event::LogWrite { entries, .. } => {
                 for EntryId(index, term, digest) in entries {
                     if self.subjects.op_in_entry(*digest) != Some(op) {
                         continue;
                     }
-                    let entry = journey.entries.entry((*index, *term)).or_default();
+                    let entry = journey.entries.entry((group, *index, *term)).or_default();
                     if entry.writes.is_empty() {
                         let text = format!("{node} appends it as entry {index} of term {term}");
                         journey.add_detail(position, self.line(position, text));
                     }
-                    let entry = &mut journey.entries[&(*index, *term)];
+                    let entry = &mut journey.entries[&(group, *index, *term)];
                     entry.writes.entry(node).or_insert(position);
                 }
             }
             Event::CoordCommit { index, entry_term, .. }
             | Event::ServerCommit { index, entry_term, .. } => {
-                let entry = journey.entries.entry((*index, *entry_term)).or_default();
+                let entry = journey.entries.entry((group, *index, *entry_term)).or_default();
                 if *entry.committed.get_or_insert(position) == position {
                     let text = format!("{node} commits entry {index}");
                     journey.add_detail(position, self.line(position, text));
                 }
             }
-            Event::Executed { index, outcome, .. } => {
-                let text = format!("executes entry {index}: {}", shorten(outcome));
-                if !journey.steps.values().any(|line| line.text.ends_with(&text)) {
-                    journey.add_detail(position, self.line(position, format!("{node} {text}")));
-                }
+            Event::Executed { index, outcome, .. }
+                if !journey.executions.contains_key(&(group, *index)) =>
+            {
+                journey.executions.insert((group, *index), outcome.is_ok());
+                let text = format!("{node} executes entry {index}: {}", shorten(outcome));
+                journey.add_detail(position, self.line(position, text));
             }
             _ => {}
         }
