@@ -117,7 +117,7 @@ fn stranded(seed: u64) -> Run {
     Run { records: trace.records, ..Run::from_records(header("stranded", seed), vec![], ending) }
 }
 
-/// The leader s1 steps down. With seed 0, s2 then stands three times; with seed 1, no server does.
+/// The leader s1 steps down. With seed 0, s2 then stands three times in vain; with seed 1, no server does.
 fn leaderless(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, follower(1, None, None), None);
@@ -125,8 +125,11 @@ fn leaderless(seed: u64) -> Run {
         let state = State { role: Role::Candidate, ..follower(term, Some(S2), None) };
         trace.push(S2, Event::CoordFail { server_id: S2 }, state, None);
         trace.push(S2, Event::Proposal { server_id: S2, term }, state, None);
+        let refusal =
+            Event::VoteReject { server_id: S3, candidate_server_id: S2, term, reason: None };
+        trace.push(S3, refusal, follower(term, None, None), None);
     }
-    trace.push(S3, Event::TimerFired { timer: Timer::Quorum }, follower(1, None, None), None);
+    trace.push(S3, Event::TimerFired { timer: Timer::Quorum }, follower(4, None, None), None);
     let virtual_ns = 5_000_000_000;
     trace.records.last_mut().expect("it was just added").t_ns = virtual_ns;
 
