@@ -1,7 +1,6 @@
 //! Decides whether a run failed, and describes the failure.
 
 use crate::line::CauseKind;
-use crate::questions::Answered;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{seconds, section, with_citation};
 use crate::thread_errors;
@@ -23,8 +22,6 @@ pub(crate) struct Failure {
     pub(crate) loses_data: bool,
     /// The rows with the failing server's fields.
     pub(crate) fields: Option<String>,
-    /// What the trace says about a missing leader or an operation.
-    pub(crate) answer: Option<Answered>,
 }
 
 /// The events that a report shows.
@@ -44,7 +41,7 @@ pub(crate) enum Focus {
 
 impl Failure {
     fn new(kind: CauseKind, lines: Vec<(&'static str, String)>, focus: Focus) -> Failure {
-        Failure { kind, lines, focus, rule: None, loses_data: false, fields: None, answer: None }
+        Failure { kind, lines, focus, rule: None, loses_data: false, fields: None }
     }
 
     /// Returns the sentence that says what happened.

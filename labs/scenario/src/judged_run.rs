@@ -6,7 +6,6 @@ use crate::inspection::Inspection;
 use crate::judge::{self, Failure};
 use crate::last_result::SEEDS;
 use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
-use crate::questions;
 use crate::report::{self, FailedRun};
 use crate::run::run;
 use crate::scenario::{Ending, Run, Scenario};
@@ -130,7 +129,6 @@ pub(crate) fn run_and_judge(
             return failed_run(scenario, seed, traces, run, &failure, None);
         }
         let failure = stranded::explain(&run.records, failure);
-        let failure = Failure { answer: questions::answer(&run, &failure), ..failure };
         let inspection = Inspection::for_failure(&run, &failure);
         let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
         let step = inspection.and_then(Inspection::finish).filter(|_| difference.is_none());

@@ -8,6 +8,7 @@
 use crate::guard::GuardError;
 use crate::judge::Failure;
 use crate::line::CauseKind;
+use crate::questions::{self, Answered};
 use crate::scenario::{Run, Scenario};
 use crate::text::{shell_word, with_citation};
 use crate::{event_table, guarantee, hash_order, rerun, server_states, trace_file};
@@ -48,14 +49,13 @@ const INDENT: &str = "  ";
 /// Renders the report. The table of events gives up some rows for an answer and for the server's
 /// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
+    let answer = questions::answer(failed.run, failure);
+    let answer = answer.as_ref();
     let mut table_lines = event_table::MAX_LINES;
-    let mut plain = render_with(failed, failure, table_lines, "");
-    while failure.answer.is_some()
-        && plain.lines().count() > MAX_LINES
-        && table_lines > MIN_TABLE_LINES
-    {
+    let mut plain = render_with(failed, failure, answer, table_lines, "");
+    while answer.is_some() && plain.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
-        plain = render_with(failed, failure, table_lines, "");
+        plain = render_with(failed, failure, answer, table_lines, "");
     }
     let Some(fields) = &failure.fields else { return plain };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
@@ -63,7 +63,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
-        let length = render_with(failed, failure, table_lines, "").lines().count();
+        let length = render_with(failed, failure, answer, table_lines, "").lines().count();
         free_lines = MAX_LINES.saturating_sub(length);
     }
     if free_lines < rows.len() {
@@ -73,12 +73,13 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         rows.truncate(free_lines - 1);
         rows.push("              …\n");
     }
-    render_with(failed, failure, table_lines, &rows.concat())
+    render_with(failed, failure, answer, table_lines, &rows.concat())
 }
 
 fn render_with(
     failed: &FailedRun<'_>,
     failure: &Failure,
+    answer: Option<&Answered>,
     table_lines: usize,
     fields: &str,
 ) -> String {
@@ -107,7 +108,7 @@ fn render_with(
     {
         append_row(&mut out, "faults", &faults);
     }
-    if let Some(answer) = &failure.answer {
+    if let Some(answer) = answer {
         append_row(&mut out, answer.label, &answer.text);
     }
     let print_count = event_table::print_positions(&run.records).count();
@@ -130,7 +131,7 @@ fn render_with(
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
-        if let (Ok(path), Some(answer)) = (trace, &failure.answer) {
+        if let (Ok(path), Some(answer)) = (trace, answer) {
             append_unwrapped_row(&mut out, "details", &answer.command(path));
         }
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
