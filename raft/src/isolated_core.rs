@@ -13,6 +13,9 @@ use crate::core::{
 };
 use labrpc::{decode, encode};
 use std::fmt::Debug;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::sync::OnceLock;
 
 /// A server's core, in this process or in another one.
 pub trait AnyCore {
@@ -97,10 +100,104 @@ mod batching {
     }
 }
 
-/// Starts a core in this process.
+/// Starts a core in this process, or in the program of [`use_external_cores`].
 pub fn start_in_process(me: Server, config: Config, saved: Saved) -> StartedCore {
-    let (core, effects) = Core::restore(me, config, saved);
-    (Box::new(core), effects)
+    match TestedCore::restore(me, config, saved) {
+        (TestedCore::Rust(core), effects) => (Box::new(core), effects),
+        (TestedCore::External(core), effects) => (core, effects),
+    }
+}
+
+/// A core that is written in another language.
+pub trait ExternalCore: AnyCore + Debug {
+    /// Returns a core in the same state.
+    fn copy(&self) -> Box<dyn ExternalCore>;
+    /// Returns all its fields as text.
+    fn fingerprint(&self) -> &str;
+}
+
+/// Starts an external core and appends its first effects, unless the core in Rust is wanted.
+pub type StartExternal =
+    fn(Server, &Config, &Saved, &mut Vec<Effect>) -> Option<Box<dyn ExternalCore>>;
+
+static START_EXTERNAL: OnceLock<StartExternal> = OnceLock::new();
+
+/// Makes this program start its cores with `start`. Only the tests of lab 2 do so.
+pub fn use_external_cores(start: StartExternal) {
+    START_EXTERNAL.get_or_init(|| start);
+}
+
+/// A core that searches can copy and compare.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "searches copy it, and a box would slow them down")]
+pub enum TestedCore {
+    /// The core of this crate.
+    Rust(Core),
+    /// A core in another language.
+    External(Box<dyn ExternalCore>),
+}
+
+impl TestedCore {
+    /// See [`Core::restore`].
+    pub fn restore(me: Server, config: Config, saved: Saved) -> (TestedCore, Vec<Effect>) {
+        let mut effects = Vec::new();
+        if let Some(start) = START_EXTERNAL.get()
+            && let Some(core) = start(me, &config, &saved, &mut effects)
+        {
+            return (TestedCore::External(core), effects);
+        }
+        let (core, effects) = Core::restore(me, config, saved);
+        (TestedCore::Rust(core), effects)
+    }
+
+    /// See [`Core::step`].
+    pub fn step(&mut self, input: Input, out: &mut Vec<Effect>) {
+        match self {
+            TestedCore::Rust(core) => core.step(input, out),
+            TestedCore::External(core) => core.step(&input, out),
+        }
+    }
+
+    /// Asks an external core for its fields now, where a failure counts as the core's, and not as
+    /// that of the code that compares it later.
+    pub fn prepare_comparison(&self) {
+        if let TestedCore::External(core) = self {
+            core.fingerprint();
+        }
+    }
+}
+
+impl Deref for TestedCore {
+    type Target = dyn AnyCore;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            TestedCore::Rust(core) => core,
+            TestedCore::External(core) => &**core,
+        }
+    }
+}
+
+impl Clone for Box<dyn ExternalCore> {
+    fn clone(&self) -> Self {
+        self.copy()
+    }
+}
+
+impl PartialEq for Box<dyn ExternalCore> {
+    fn eq(&self, other: &Self) -> bool {
+        (self.state(), self.log(), self.fingerprint())
+            == (other.state(), other.log(), other.fingerprint())
+    }
+}
+
+impl Eq for Box<dyn ExternalCore> {}
+
+impl Hash for Box<dyn ExternalCore> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.fingerprint().hash(hasher);
+    }
 }
 
 /// Sends a request to the process that runs the core and returns the response.
@@ -171,7 +268,7 @@ impl AnyCore for RemoteCore {
 /// core.
 #[derive(Default)]
 pub struct CoreServer {
-    core: Option<Core>,
+    core: Option<TestedCore>,
     whole_log: bool,
     /// The configuration that was last sent to the driver.
     last_membership: Membership,
@@ -206,7 +303,7 @@ impl CoreServer {
                 let (me, config, saved, whole_log) =
                     decode(request).expect("the driver's first request starts the core");
                 self.whole_log = whole_log;
-                let (core, first) = Core::restore(me, config, saved);
+                let (core, first) = TestedCore::restore(me, config, saved);
                 effects = first;
                 (&*empty_slot.insert(core), None)
             }
@@ -225,7 +322,7 @@ impl CoreServer {
 
 /// Returns the whole log. Of the large commands, it has only those that were committed after
 /// `committed`, so that a response does not take megabytes.
-fn outline(core: &Core, committed: Index) -> Log {
+fn outline(core: &TestedCore, committed: Index) -> Log {
     const MAX_COMMAND_BYTES: usize = 4_096;
     let log = core.log();
     let newly_committed = committed + 1..=core.state().commit_index;
@@ -243,7 +340,7 @@ fn outline(core: &Core, committed: Index) -> Log {
 
 /// Returns the committed entries after `from`, as a log that starts there or at the end of the
 /// snapshot.
-fn committed_since(core: &Core, from: Index) -> Log {
+fn committed_since(core: &TestedCore, from: Index) -> Log {
     let log = core.log();
     let from = from.max(log.base().0);
     let entries =

@@ -67,13 +67,11 @@ pub(crate) fn clear_rescue() {
 
 /// Returns whether this thread's run has the full timeouts. See
 /// [`watchdog::WatchedRun::full_limits`].
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn has_full_limits() -> bool {
     FULL_LIMITS.get()
 }
 
 /// Marks this thread's run as having made no progress, regardless of how it ends.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn give_up(reason: String) {
     GIVE_UP_REASON.set(Some(reason));
 }

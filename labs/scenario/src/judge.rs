@@ -3,7 +3,7 @@
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{seconds, section, with_citation};
-use crate::thread_errors;
+use crate::{external, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness};
@@ -82,6 +82,7 @@ impl Failure {
 pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
     let failure = from_ending(scenario, run)?;
     let has_own_cause = failure.location().is_some()
+        || external::is_breach(&run.ending)
         || matches!(
             failure.kind,
             CauseKind::NotImplemented | CauseKind::Stuck | CauseKind::Misused
@@ -137,6 +138,13 @@ fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
 
 fn from_expectation(expectation: &Expectation) -> Failure {
     let expected = &expectation.expected;
+    if let Some(quotes) = external::quotes(expectation) {
+        let mut lines = vec![("happened", expectation.sentence.clone())];
+        lines.extend(quotes);
+        lines.push(("should", expected.clone()));
+        return Failure::new(CauseKind::Expectation, lines, Focus::Nothing);
+    }
+
     // Some expectations say what should have happened; others state a fact that makes the outcome
     // wrong.
     let is_requirement = ["should ", "must ", "had to ", "At most ", "At least "]

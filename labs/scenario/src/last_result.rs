@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Default number of seeds per scenario.
 pub const SEEDS: u64 = 10;
@@ -40,6 +40,16 @@ pub fn built_ms(program: &Path) -> u64 {
     let modified = program.metadata().and_then(|file| file.modified());
     let age = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Returns the time up to which a run of this program reflects edits. A core that is another program
+/// needs no build.
+pub fn tested_ms(program: &Path) -> u64 {
+    if crate::external::command().is_none() {
+        return built_ms(program);
+    }
+    let age = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A [`LastResult`] with the cause of its failure, which decides what the failure costs.

@@ -25,6 +25,7 @@
 mod book_order;
 mod endless_loops;
 mod event_table;
+pub mod external;
 mod failure_key;
 mod field_changes;
 mod filters;

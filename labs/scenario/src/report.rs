@@ -10,7 +10,7 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::{Run, Scenario};
 use crate::text::{shell_word, with_citation};
-use crate::{event_table, guarantee, hash_order, rerun, server_states, trace_file};
+use crate::{event_table, external, guarantee, hash_order, rerun, server_states, trace_file};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -133,6 +133,9 @@ fn render_with(
 
 /// Appends the likely causes of a run that is not reproducible.
 fn append_causes(out: &mut String) {
+    if external::is_active() {
+        return append_row(out, "why", rerun::EXTERNAL_CAUSES);
+    }
     append_row(out, "why", guarantee::missing_protection().unwrap_or(rerun::NONDETERMINISM_CAUSES));
     let replacements = hash_order::replacements();
     if !replacements.is_empty() {
@@ -164,14 +167,14 @@ fn append_commands(
                 append_unwrapped_row(
                     out,
                     "step",
-                    &format!("cargo labs step {} {seed}", scenario.name),
+                    &format!("cargo labs step {} {seed}{}", scenario.name, external::option()),
                 );
             }
             if scenario.seeded && failed.run.records.len() > MIN_EVENTS_TO_SHRINK {
                 append_unwrapped_row(
                     out,
                     "shrink",
-                    &format!("cargo labs shrink {} {seed}", scenario.name),
+                    &format!("cargo labs shrink {} {seed}{}", scenario.name, external::option()),
                 );
             }
         }
@@ -234,8 +237,9 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
 }
 
 fn replay_command(scenario: &Scenario, seed: u64) -> String {
-    let option = if crate::process::is_apart() { " --apart" } else { "" };
-    format!("cargo labs replay {} {seed}{option}", scenario.name)
+    let is_apart = crate::process::is_apart() || external::sample() != external::Sample::Small;
+    let option = if is_apart { " --apart" } else { "" };
+    format!("cargo labs replay {} {seed}{option}{}", scenario.name, external::option())
 }
 
 /// Appends a label, with its text wrapped in a column next to it.

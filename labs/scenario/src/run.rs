@@ -3,7 +3,7 @@
 use crate::guard::{self, GuardError};
 use crate::inspection::Inspection;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{output, thread_plan, world};
+use crate::{external, output, thread_plan, world};
 use labrpc_interpose::Stuck;
 use std::sync::{PoisonError, RwLock};
 
@@ -50,8 +50,8 @@ fn attempt(
 ) -> Result<Run, GuardError> {
     let plan = thread_plan::current();
     let is_repeating = output::is_repeating();
-    let run = scenario.run;
-    let Scenario { name, rules, .. } = *scenario;
+    let scenario = *scenario;
+    let Scenario { name, rules, .. } = scenario;
     guard::guard_run(scenario.name, seed, full_limits, move || {
         world::REQUIRED_RULES.set(Some(rules));
         world::CURRENT_SCENARIO.set(Some(name));
@@ -60,6 +60,8 @@ fn attempt(
         if let Some(inspection) = inspection {
             inspection.start();
         }
-        run(seed)
+        let mut run = (scenario.run)(seed);
+        external::review(&scenario, seed, &mut run);
+        run
     })
 }

@@ -10,7 +10,7 @@ use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
 use crate::tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
-use crate::{moment, process, trace_file};
+use crate::{external, moment, process, trace_file};
 use anyhow::{Context, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -254,7 +254,8 @@ fn judge(file: &Path, run: Run, traces: &TracePolicy) -> RunLine {
     let name = file
         .file_stem()
         .map_or_else(|| "script".to_owned(), |stem| stem.to_string_lossy().into_owned());
-    let command = format!("cargo labs play {}", shell_word(&trace_file::display(file)));
+    let path = trace_file::display(file);
+    let command = format!("cargo labs play {}{}", shell_word(&path), external::option());
     let scenario = Scenario {
         name: name.leak(),
         part: "script",

@@ -100,7 +100,7 @@ pub(crate) fn main(
 fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<Option<RunLine>> {
     let directory = trace_file::directory();
     let traces = TracePolicy::Failing(directory.clone());
-    let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
+    let built_ms = std::env::current_exe().map_or(0, |program| last_result::tested_ms(&program));
     let mut passed = Vec::new();
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);

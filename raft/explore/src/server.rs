@@ -10,9 +10,10 @@
 use crate::language::{Message, Topic};
 use crate::properties::PropertyViolation;
 use raft::core::{
-    Call, Config, Core, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server,
-    Term, Timer, Write,
+    Call, Config, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Term,
+    Timer, Write,
 };
+use raft::isolated_core::TestedCore;
 use raft::release::Release;
 use raft::{sanity, storage};
 use raftlab_types::sorted::SortedMap;
@@ -22,7 +23,7 @@ use std::hash::{Hash, Hasher};
 /// The state of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServerState {
-    pub(crate) core: Core,
+    pub(crate) core: TestedCore,
     release: Release,
     /// The state that is guaranteed to survive a crash.
     pub(crate) disk: Saved,
@@ -116,13 +117,14 @@ struct EventContext<'a> {
 impl ServerState {
     /// Starts a server from this disk.
     pub(crate) fn start(context: ServerContext<'_>, disk: Saved) -> Outcome {
-        let (core, effects) = Core::restore(context.me, context.config.clone(), disk.clone());
+        let (core, effects) = TestedCore::restore(context.me, context.config.clone(), disk.clone());
         let (release, unsynced, timers, calls) = Default::default();
         let server =
             ServerState { core, release, disk, unsynced, timers, calls, delivered_index: 0 };
         let mut context =
             EventContext { context, out: Outcome { server, sent: Vec::new(), violation: None } };
         context.perform(effects);
+        context.out.server.core.prepare_comparison();
         context.out
     }
 
@@ -138,6 +140,7 @@ impl ServerState {
         let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
         let mut context = EventContext { context, out };
         context.run(event);
+        context.out.server.core.prepare_comparison();
         context.out
     }
 

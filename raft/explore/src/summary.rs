@@ -28,7 +28,7 @@ pub(crate) struct Summary {
 
 impl Summary {
     pub(crate) fn new(server: &ServerState, config: &Config) -> Summary {
-        let view = View::from_core(&server.core, &server.disk, config);
+        let view = View::from_core(&*server.core, &server.disk, config);
         Summary {
             can_snapshot: server.delivered_index > view.log.base.0,
             view,

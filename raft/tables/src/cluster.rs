@@ -9,10 +9,10 @@ use crate::set::{Members, Set, position};
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
-    ChangeError, Config, Core, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Rep, Req,
-    Role, Saved, Server, State, Term, Timer,
+    ChangeError, Config, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
+    Saved, Server, State, Term, Timer,
 };
-use raft::isolated_core::AnyCore;
+use raft::isolated_core::{AnyCore, TestedCore};
 use raft::observe::{sent, synced};
 use raft::release::Release;
 use raft::{sanity, storage};
@@ -117,7 +117,7 @@ pub(crate) struct World {
     /// The IDs of the requests that servers have not answered yet.
     pub(crate) unanswered: Vec<(Server, u64)>,
     /// Empty if there is a trace. A fork copies a core only when it steps it.
-    cores: Vec<Rc<Core>>,
+    cores: Vec<Rc<TestedCore>>,
     nodes: Vec<Node>,
     /// The calls that will be reported as failed, and when.
     lost_calls: VecDeque<(Ms, Packet)>,
@@ -186,7 +186,7 @@ impl Cluster {
         let mut effects = match &mut self.trace {
             Some(trace) => trace.start(me, &self.config, saved),
             None => {
-                let (core, effects) = Core::restore(me, Config::clone(&self.config), saved);
+                let (core, effects) = TestedCore::restore(me, Config::clone(&self.config), saved);
                 match self.world.cores.get_mut(position(me)) {
                     Some(crashed) => *crashed = Rc::new(core),
                     None => self.world.cores.push(Rc::new(core)),
@@ -227,14 +227,14 @@ impl Cluster {
     }
 
     /// Returns a core of a cluster that has no trace.
-    pub(crate) fn local_core(&self, server: Server) -> Option<&Core> {
+    pub(crate) fn local_core(&self, server: Server) -> Option<&TestedCore> {
         self.world.cores.get(position(server)).map(Rc::as_ref)
     }
 
     pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
         match &self.trace {
             Some(trace) => trace.core(server),
-            None => &*self.world.cores[position(server)],
+            None => &**self.world.cores[position(server)],
         }
     }
 

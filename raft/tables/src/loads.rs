@@ -8,7 +8,8 @@
 use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row, attempt};
-use raft::core::{Core, Hard, Role, Saved, Server};
+use raft::core::{Hard, Role, Saved, Server};
+use raft::isolated_core::TestedCore;
 use scenario::{Expectation, ScenarioResult, unmet};
 use serde::{Deserialize, Serialize};
 use std::hash::{Hash, Hasher};
@@ -156,11 +157,11 @@ fn volatile_bytes(cluster: &Cluster, server: Server) -> i64 {
         snap: cluster.disk(server).snap.clone(),
         log: core.log().clone(),
     };
-    let (restored, _) = Core::restore(server, (*cluster.config).clone(), saved);
+    let (restored, _) = TestedCore::restore(server, (*cluster.config).clone(), saved);
     hashed_bytes(core) - hashed_bytes(&restored)
 }
 
-fn hashed_bytes(core: &Core) -> i64 {
+fn hashed_bytes(core: &TestedCore) -> i64 {
     struct Counter(u64);
 
     impl Hasher for Counter {

@@ -29,6 +29,18 @@ use std::process::ExitCode;
 
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
+    #[cfg(feature = "external")]
+    raft_external::install();
+    #[cfg(not(feature = "external"))]
+    if let Some(command) = scenario::external::command() {
+        eprintln!(
+            "error: cannot test the core `{command}`: this program was built for Rust only. Add \
+             `--features {}`, or use `cargo labs`",
+            scenario::external::FEATURE
+        );
+        return ExitCode::from(2);
+    }
+
     let tools = scenario::Tools {
         play: explore::play,
         presets: explore::presets,

@@ -4,6 +4,7 @@
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::socket::with_short_path;
 use super::{RequestHandler, cpu};
+use crate::external::{self, end_run, give_up};
 use crate::scenario::Ending;
 use crate::thread_errors::StuckThread;
 use crate::{endless_loops, guard, watchdog};
@@ -11,7 +12,7 @@ use anyhow::bail;
 use labrpc::{NotImplemented, decode};
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck as WhyStuck};
 use labrpc_sim::{Abort, Misuse as NodeMisuse, Refused, Stream, current_turn};
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, OnceCell};
 use std::io::ErrorKind;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -35,8 +36,6 @@ thread_local! {
     static PROCESS_COUNT: Cell<u64> = const { Cell::new(0) };
     /// The CPU to which this run is pinned.
     static CPU: OnceCell<Option<usize>> = const { OnceCell::new() };
-    /// How the code under test ended this run.
-    static ENDING: RefCell<Option<Ending>> = const { RefCell::new(None) };
 }
 
 /// Runs the code under test in processes started by the program listening on `socket`. Waits until
@@ -61,15 +60,10 @@ pub(crate) fn is_apart() -> bool {
     SOCKET.get().is_some()
 }
 
-/// Returns how the code under test ended this run, if it did so in its own process.
-pub(crate) fn take_ending() -> Option<Ending> {
-    ENDING.take()
-}
-
 /// Starts a server in a separate process, which ends when the returned function is dropped. Returns
 /// `None` if servers run in this process.
 pub fn connect(seed: u64) -> Option<RequestHandler> {
-    let socket = SOCKET.get()?;
+    let socket = SOCKET.get().filter(|_| !external::is_active())?;
     let process_number = PROCESS_COUNT.get() + 1;
     PROCESS_COUNT.set(process_number);
     let seed = Stream::new(seed, &format!("process {process_number}")).draw(0..=u64::MAX);
@@ -156,28 +150,15 @@ fn clone_error(error: &std::io::Error) -> std::io::Error {
     error.kind().into()
 }
 
-/// Ends this run without judging it.
-fn give_up(reason: String) -> ! {
-    guard::give_up(reason);
-    std::panic::resume_unwind(Box::new("the run is abandoned"))
-}
-
-/// Ends this run.
-fn end(ending: Ending) -> ! {
-    ENDING.set(Some(ending));
-    // The simulation ends the run as it does after a panic.
-    std::panic::resume_unwind(Box::new("the code ended its process"))
-}
-
 /// Ends this run, because a server's process has misbehaved as described.
 pub(super) fn reject(description: &'static str) -> ! {
-    end(Ending::ProcessLost { turn: current_turn(), how: description })
+    end_run(Ending::ProcessLost { turn: current_turn(), how: description })
 }
 
 /// Ends this run with the outcome that the server's process reported.
 fn end_as_reported(termination: Termination) -> ! {
     let (node, t_ns) = current_turn().unwrap_or((Node::Run, 0));
-    end(match termination {
+    end_run(match termination {
         Termination::NotImplemented { what, place } => {
             Ending::Aborted(Abort::NotImplemented(NotImplemented { what, place }))
         }

@@ -46,7 +46,7 @@ use connection as serve;
 
 pub use connection::connect;
 use connection::reject;
-pub(crate) use connection::{is_apart, take_ending, use_cores};
+pub(crate) use connection::{is_apart, use_cores};
 pub(crate) use serve::serve;
 
 /// A request handler. Each server incarnation has its own.

@@ -2,7 +2,6 @@
 //! an error.
 
 use super::RequestHandler;
-use crate::scenario::Ending;
 use anyhow::bail;
 
 const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes requires Linux with \
@@ -19,10 +18,6 @@ pub(super) fn reject(description: &'static str) -> ! {
 
 pub(crate) fn is_apart() -> bool {
     false
-}
-
-pub(crate) fn take_ending() -> Option<Ending> {
-    None
 }
 
 pub(crate) fn use_cores(_socket: &str) -> anyhow::Result<()> {

@@ -1,0 +1,169 @@
+//! Replays incarnations of servers alone, each in a new process, and compares their answers with
+//! those in the run. They differ if a core keeps anything outside the server, or reads a clock.
+//!
+//! After a failure, the last incarnations are replayed, so that the report does not blame Raft for
+//! what shared state has caused. After a pass, a sample is, which the core cannot predict in the
+//! grader.
+
+use crate::exchange::{self, Breach, Exchange, ask};
+use crate::process::{self, Process};
+use raft::core::Server;
+use scenario::Ending;
+use scenario::external::{self, FinishedRun, Sample};
+use scenario::last_result::SEEDS;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::rc::Rc;
+
+const MAX_AFTER_FAILURE: usize = 10;
+/// The largest sample. It applies to `--apart`.
+const MAX_SAMPLE: usize = 64;
+/// How much likelier a step is to be sampled if its server was started with a saved state.
+const RESTART_WEIGHT: usize = 4;
+
+/// One server, from a start to a crash.
+#[derive(Clone)]
+pub(crate) struct Incarnation {
+    pub(crate) me: Server,
+    is_restarted: bool,
+    pub(crate) history: Vec<Rc<Exchange>>,
+}
+
+/// The incarnations of this thread's run that may be replayed.
+#[derive(Default)]
+struct Candidates {
+    count: u64,
+    latest: VecDeque<Rc<Incarnation>>,
+    /// Sorted by their random ranks.
+    sample: Vec<(f64, Rc<Incarnation>)>,
+}
+
+thread_local! {
+    static CANDIDATES: RefCell<Candidates> = RefCell::default();
+}
+
+/// The first step in which a replay differs.
+pub(crate) struct Difference {
+    me: Server,
+    step: usize,
+    original: Rc<Exchange>,
+    replayed: Exchange,
+}
+
+impl Incarnation {
+    pub(crate) fn new(me: Server, is_restarted: bool) -> Incarnation {
+        Incarnation { me, is_restarted, history: Vec::new() }
+    }
+
+    /// Sends the same lines to a new server with this ID.
+    pub(crate) fn replay(
+        &self,
+        process: &mut Process,
+        id: u64,
+    ) -> Result<Option<Difference>, Breach> {
+        for (original, step) in self.history.iter().zip(1..) {
+            let (replayed, _) = ask(process, Some(id), original.line.clone())?;
+            if replayed.digest != original.digest {
+                let original = original.clone();
+                return Ok(Some(Difference { me: self.me, step, original, replayed }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn replay_alone(&self) -> Result<Option<Difference>, Breach> {
+        self.replay(&mut exchange::start_process()?, process::new_id())
+    }
+
+    /// A second replay shows whether the process's past can explain a difference.
+    fn check(&self) -> Result<(), Breach> {
+        let Some(first) = self.replay_alone()? else { return Ok(()) };
+        let is_repeatable = self.replay_alone()?.is_some_and(|second| {
+            second.step == first.step && second.replayed.digest == first.replayed.digest
+        });
+        let expected = if is_repeatable { ALONE_AGREES } else { ALONE_DIFFERS };
+        Err(first.describe("when it was replayed alone in a new process", expected))
+    }
+}
+
+const ALONE_AGREES: &str = "A server's answers should depend only on the lines about it. Two such \
+                            replays agree, so look for memory that servers share or that survives \
+                            a crash: a global, a class attribute or a default argument.";
+const ALONE_DIFFERS: &str = "A server's answers should depend only on the lines about it. Two such \
+                             replays differ too, so look for a clock, random numbers, threads, or \
+                             a loop whose order depends on hashes or addresses.";
+const COPY_DIFFERS: &str = "A server's answers should depend only on the lines about it. Look for \
+                            memory that servers share, a clock, random numbers, or a loop whose \
+                            order depends on hashes or addresses.";
+
+impl Difference {
+    pub(crate) fn in_same_process(&self) -> Breach {
+        self.describe("when a new server was given the same lines", COPY_DIFFERS)
+    }
+
+    fn describe(&self, circumstances: &str, expected: &'static str) -> Breach {
+        let Difference { me, step, original, replayed } = self;
+        let sentence = format!("{me} answered differently {circumstances}, first in step {step}.");
+        original.breach(sentence, expected).quoting("replayed", &replayed.answer)
+    }
+}
+
+/// Takes the history of an incarnation that has ended.
+pub(crate) fn offer(ended: &mut Incarnation) {
+    let history = std::mem::take(&mut ended.history);
+    let ended = Rc::new(Incarnation { history, ..*ended });
+    // A server can outlive the thread's other values.
+    let _ = CANDIDATES.try_with(|candidates| candidates.borrow_mut().add(ended));
+}
+
+impl Candidates {
+    fn add(&mut self, incarnation: Rc<Incarnation>) {
+        self.count += 1;
+        self.latest.push_front(incarnation.clone());
+        self.latest.truncate(MAX_AFTER_FAILURE);
+
+        // Weighted sampling without replacement (Efraimidis and Spirakis, 2006).
+        let mut hasher = DefaultHasher::new();
+        let steps = incarnation.history.len();
+        (external::sample(), scenario::running(), self.count, steps).hash(&mut hasher);
+        let uniform = hasher.finish() as f64 / u64::MAX as f64;
+        let weight = if incarnation.is_restarted { steps * RESTART_WEIGHT } else { steps };
+        let rank = -uniform.ln() / weight as f64;
+
+        let position = self.sample.partition_point(|(other, _)| *other < rank);
+        self.sample.insert(position, (rank, incarnation));
+        self.sample.truncate(MAX_SAMPLE);
+    }
+}
+
+/// Returns how a run should end instead, if a replay differs.
+pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
+    crate::core::release_process();
+    let candidates = CANDIDATES.take();
+    if !run.needs_review {
+        return None;
+    }
+
+    let sample_size = match external::sample() {
+        Sample::All => MAX_SAMPLE,
+        Sample::Secret(_) if run.is_seeded => 1,
+        Sample::Secret(_) => 4,
+        // A class attribute shows in any run, so students need not wait for more.
+        _ if run.seed.is_multiple_of(SEEDS) => 1,
+        _ => 0,
+    };
+    let mut chosen = Vec::new();
+    if run.has_failed {
+        chosen.extend(candidates.latest);
+    }
+    chosen.extend(candidates.sample.into_iter().take(sample_size).map(|(_, chosen)| chosen));
+
+    for (position, incarnation) in chosen.iter().enumerate() {
+        let is_repeated = chosen[..position].iter().any(|other| Rc::ptr_eq(other, incarnation));
+        if !is_repeated && let Err(breach) = incarnation.check() {
+            return Some(breach.into_ending());
+        }
+    }
+    None
+}

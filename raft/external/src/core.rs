@@ -1,0 +1,334 @@
+//! A server in the program.
+//!
+//! Decision: a copy of a server is made by replaying its inputs, so programs need not be able to
+//! copy one. That makes explorations about twice as slow.
+
+use crate::audit::{self, Incarnation};
+use crate::exchange::{self, Breach, Exchange, ask};
+use crate::process::{self, Process};
+use crate::wire::{self, Answer, Exception, Line};
+use labrpc::NotImplemented;
+use labrpc::schema::Node;
+use raft::core::{
+    Change, Config, Durability, Effect, Hard, Input, Log, Membership, NotLeader, Saved, Server,
+    Snap, State, Write,
+};
+use raft::isolated_core::{AnyCore, ExternalCore};
+use scenario::{Abort, Ending, external};
+use serde_json::Value;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::fmt;
+use std::rc::Rc;
+
+/// A report shows this many characters of a string among a server's fields.
+const MAX_SHOWN_CHARS: usize = 24;
+
+thread_local! {
+    /// The process of this thread's run. One that has breached the protocol is not used again.
+    static PROCESS: RefCell<Option<Process>> = const { RefCell::new(None) };
+}
+
+/// Makes the process of a finished run available to the test's next run.
+pub(crate) fn release_process() {
+    if let Some(process) = PROCESS.take() {
+        process.return_to_pool();
+    }
+}
+
+/// A server in a process.
+struct Instance {
+    process: u64,
+    id: u64,
+}
+
+impl Drop for Instance {
+    fn drop(&mut self) {
+        // This may run during a panic or while the thread ends, so `stop` is sent later.
+        let _ = PROCESS.try_with(|process| {
+            if let Ok(mut process) = process.try_borrow_mut()
+                && let Some(process) = process.as_mut().filter(|process| process.id == self.process)
+            {
+                process.unused_servers.push(self.id);
+            }
+        });
+    }
+}
+
+pub(crate) struct Core {
+    incarnation: Incarnation,
+    /// `None` until the server is needed, if this is a copy or has been copied.
+    instance: Cell<Option<Instance>>,
+    durability: Durability,
+    membership: Membership,
+    state: State,
+    /// The log that results from the server's writes.
+    log: Log,
+    /// The answer to `inspect` in the current state.
+    fields: OnceCell<String>,
+}
+
+impl Core {
+    pub(crate) fn start(me: Server, config: &Config, saved: &Saved, out: &mut Vec<Effect>) -> Core {
+        let mut log = saved.log.clone();
+        if let Some(snap) = &saved.snap {
+            log.compact((snap.index, snap.term));
+        }
+        let mut core = Core {
+            incarnation: Incarnation::new(me, *saved != Saved::default()),
+            instance: Cell::new(None),
+            durability: config.durability,
+            membership: Membership::of(config.voters.iter().copied()),
+            state: wire::INITIAL_STATE,
+            log,
+            fields: OnceCell::new(),
+        };
+        core.advance(&Line::start(me, config, saved), None, out);
+        core
+    }
+
+    /// Sends `start` or an input.
+    fn advance(&mut self, line: &Line, input: Option<&Input>, out: &mut Vec<Effect>) {
+        self.fields.take();
+        let (exchange, answer) = self.ask(line).unwrap_or_else(|breach| breach.end_run());
+        let exchange = Rc::new(exchange);
+        self.incarnation.history.push(exchange.clone());
+
+        if let Some(text) = answer.printed.filter(|text| !text.is_empty()) {
+            labrpc::print(format_args!("{}", text.trim_end_matches('\n')), true);
+            labrpc::print(format_args!("\n"), true);
+        }
+        if let Some(exception) = answer.error {
+            raise(exception, input);
+        }
+        let Some(state) = answer.state else { exchange.missing_field("state").end_run() };
+        self.state = state.into();
+
+        for effect in answer.effects {
+            match self.convert(effect, input) {
+                Ok(effect) => out.extend(effect),
+                Err(Misplaced { effect, line_type }) => {
+                    let sentence =
+                        format!("The core's answer has `{effect}` without a `{line_type}`.");
+                    let expected = "It should answer a request or a proposal in the step in which \
+                                    it arrives, and in no other.";
+                    exchange.breach(sentence, expected).end_run()
+                }
+            }
+        }
+        self.check_log(&exchange);
+    }
+
+    /// Returns the driver's form of an effect, if it has one, and applies writes to the log.
+    fn convert(
+        &mut self,
+        effect: wire::Effect,
+        input: Option<&Input>,
+    ) -> Result<Option<Effect>, Misplaced> {
+        let has_disk = self.durability == Durability::Real;
+        Ok(Some(match (effect, input) {
+            (wire::Effect::Send { to, request, now }, _) => {
+                Effect::Send { to: Server(to), req: request.into(), now }
+            }
+            (wire::Effect::Reply { reply }, Some(Input::Request { call, req, .. })) => {
+                Effect::Reply { call: *call, rep: reply.into_rep(req) }
+            }
+            (wire::Effect::Accept { index, term }, Some(Input::Propose { id, .. })) => {
+                Effect::Answer { id: *id, result: Ok((index, term)) }
+            }
+            (wire::Effect::Refuse { leader }, Some(Input::Propose { id, .. })) => {
+                Effect::Answer { id: *id, result: Err(NotLeader { leader: leader.map(Server) }) }
+            }
+            (wire::Effect::Reply { .. }, _) => {
+                return Err(Misplaced { effect: "reply", line_type: "request" });
+            }
+            (wire::Effect::Accept { .. }, _) => {
+                return Err(Misplaced { effect: "accept", line_type: "propose" });
+            }
+            (wire::Effect::Refuse { .. }, _) => {
+                return Err(Misplaced { effect: "refuse", line_type: "propose" });
+            }
+
+            (wire::Effect::SetTimer { timer, min_ms, max_ms }, _) => {
+                Effect::SetTimer(timer.into(), min_ms..=max_ms)
+            }
+            (wire::Effect::StopTimer { timer }, _) => Effect::StopTimer(timer.into()),
+            (wire::Effect::Apply { index, term, command }, _) => {
+                Effect::Apply { index, term, command: command.0 }
+            }
+            (wire::Effect::Restore { snapshot }, _) => Effect::Restore(snapshot.into()),
+
+            (wire::Effect::WriteTerm { .. }, _) if !has_disk => return Ok(None),
+            (wire::Effect::WriteTerm { term, vote }, _) => {
+                Effect::Write(Write::Hard(Hard { term, vote: vote.map(Server) }))
+            }
+            (wire::Effect::WriteLog { first_index, entries }, _) => {
+                let entries = entries.into_iter().map(Into::into).collect();
+                let change = Change { from: first_index, entries };
+                self.log.rewrite(&change);
+                if has_disk { Effect::Write(Write::Log(change)) } else { Effect::Changed(change) }
+            }
+            (wire::Effect::WriteSnapshot { snapshot }, _) => {
+                let snap = Snap::from(snapshot);
+                self.log.compact((snap.index, snap.term));
+                Effect::Write(Write::Snapshot(snap))
+            }
+            (wire::Effect::Compact { upto }, _) => Effect::Write(Write::Compact { upto }),
+        }))
+    }
+
+    /// With a disk, a missing write is a bug in Raft, which the judge explains.
+    fn check_log(&self, exchange: &Exchange) {
+        let reported = (self.state.last_index, self.state.last_term);
+        let written = (self.log.last_index(), self.log.last_term());
+        if self.durability == Durability::Assumed && reported != written {
+            let sentence = format!(
+                "{} reports that its log ends at index {} in term {}, but after its `write_log` \
+                 effects, it ends at index {} in term {}.",
+                self.incarnation.me, reported.0, reported.1, written.0, written.1
+            );
+            let expected = "It should start with the saved log, and report every change to it \
+                            with `write_log` in the same step, even without a disk.";
+            exchange.breach(sentence, expected).end_run();
+        }
+    }
+
+    fn ask(&self, line: &Line) -> Result<(Exchange, Answer), Breach> {
+        let mut process = match PROCESS.take().or_else(Process::from_pool) {
+            Some(process) => process,
+            None => exchange::start_process()?,
+        };
+        while let Some(id) = process.unused_servers.pop() {
+            ask(&mut process, Some(id), Line::Stop.to_json())?;
+        }
+
+        let instance = match self.instance.take() {
+            Some(instance) if instance.process == process.id => instance,
+            _ => {
+                let id = process::new_id();
+                if let Some(difference) = self.incarnation.replay(&mut process, id)? {
+                    return Err(difference.in_same_process());
+                }
+                Instance { process: process.id, id }
+            }
+        };
+        let result = ask(&mut process, Some(instance.id), line.to_json())?;
+        self.instance.set(Some(instance));
+        PROCESS.set(Some(process));
+        Ok(result)
+    }
+
+    fn inspect(&self) -> Result<Value, Breach> {
+        let (exchange, answer) = self.ask(&Line::Inspect)?;
+        answer.fields.ok_or_else(|| exchange.missing_field("fields"))
+    }
+}
+
+/// An effect that answers a type of line that the step did not have.
+struct Misplaced {
+    effect: &'static str,
+    line_type: &'static str,
+}
+
+/// Ends the run as the same stub or panic would in Rust.
+fn raise(exception: Exception, input: Option<&Input>) -> ! {
+    let mut message = exchange::excerpt(&exception.message);
+    let place = exchange::excerpt(exception.location.as_deref().unwrap_or("unknown"));
+    if exception.not_implemented {
+        std::panic::resume_unwind(Box::new(NotImplemented { what: message, place }));
+    }
+
+    if let Some(input) = input {
+        message += &format!(", while handling {input}");
+    }
+    let (node, t_ns) = labrpc_sim::current_turn().unwrap_or((Node::Run, 0));
+    external::end_run(Ending::Aborted(Abort::Panic { node, t_ns, message, place }))
+}
+
+impl AnyCore for Core {
+    fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
+        // No test of lab 2 needs a reaction to the inputs that the protocol leaves out.
+        if let Some(line) = Line::input(input) {
+            labrpc::inspect(Some(input), self);
+            self.advance(&line, Some(input), out);
+            labrpc::inspect(None, self);
+        }
+    }
+
+    fn state(&self) -> State {
+        self.state
+    }
+
+    fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    fn log(&self) -> &Log {
+        &self.log
+    }
+
+    fn fields(&self) -> Option<&dyn fmt::Debug> {
+        Some(self)
+    }
+}
+
+impl ExternalCore for Core {
+    fn copy(&self) -> Box<dyn ExternalCore> {
+        Box::new(Core {
+            incarnation: self.incarnation.clone(),
+            // A copy is made to be stepped, and the original often never is.
+            instance: Cell::new(self.instance.take()),
+            durability: self.durability,
+            membership: self.membership.clone(),
+            state: self.state,
+            log: self.log.clone(),
+            fields: self.fields.clone(),
+        })
+    }
+
+    fn fingerprint(&self) -> &str {
+        // The keys of a `Value` are sorted.
+        self.fields.get_or_init(|| match self.inspect() {
+            Ok(fields) => fields.to_string(),
+            Err(breach) => breach.end_run(),
+        })
+    }
+}
+
+impl Drop for Core {
+    fn drop(&mut self) {
+        audit::offer(&mut self.incarnation);
+    }
+}
+
+/// Writes the fields as a derived implementation would, because reports parse that form.
+impl fmt::Debug for Core {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A report without fields is better than a run that ends differently when it is repeated.
+        let fields = self.inspect().unwrap_or(Value::Null);
+        write!(out, "Core {:?}", Shown(&fields))
+    }
+}
+
+struct Shown<'a>(&'a Value);
+
+impl fmt::Debug for Shown<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Value::Array(items) => out.debug_list().entries(items.iter().map(Shown)).finish(),
+            Value::Object(fields) => {
+                // Reports summarize a list of entries by their first field.
+                let mut fields = Vec::from_iter(fields);
+                fields.sort_by_key(|(name, _)| *name != "term");
+                let mut map = out.debug_map();
+                for (name, value) in fields {
+                    map.entry(&format_args!("{}", name.escape_debug()), &Shown(value));
+                }
+                map.finish()
+            }
+            Value::String(text) if text.len() > MAX_SHOWN_CHARS => {
+                write!(out, "{:?}…", String::from_iter(text.chars().take(MAX_SHOWN_CHARS)))
+            }
+            other => write!(out, "{other}"),
+        }
+    }
+}

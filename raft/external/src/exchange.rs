@@ -1,0 +1,242 @@
+//! Sends a line to the program and reads its answer. If that goes wrong, the report quotes both.
+
+use crate::monitor::{Hang, MAX_ERROR_BYTES};
+use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
+use crate::wire::{Answer, Effect, Line, VERSION};
+use scenario::Ending;
+use scenario::external::{self, Quote};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// A report quotes this much of a line.
+const MAX_QUOTE_BYTES: usize = 480;
+/// A report quotes this many of the last lines of standard error.
+const MAX_ERROR_LINES: usize = 6;
+const SHAPE: &str = "It should answer each line with one line of JSON, as labs/book/src/\
+                     core-protocol.md describes, and print everything else to standard error.";
+
+/// A line and its answer.
+pub(crate) struct Exchange {
+    /// The line, without its `id`.
+    pub(crate) line: String,
+    /// The start of the answer.
+    pub(crate) answer: String,
+    /// A hash of all that the answer means.
+    pub(crate) digest: u64,
+}
+
+/// A breach of the protocol.
+pub(crate) struct Breach {
+    sentence: String,
+    expected: &'static str,
+    quotes: Vec<Quote>,
+    /// Whether the machine could have caused it, for example by running out of memory.
+    may_be_machine: bool,
+}
+
+impl Exchange {
+    /// Returns a breach that quotes this exchange.
+    pub(crate) fn breach(&self, sentence: String, expected: &'static str) -> Breach {
+        let quotes = vec![Quote::new("sent", excerpt(&self.line))];
+        let breach = Breach { sentence, expected, quotes, may_be_machine: false };
+        breach.quoting("answer", &self.answer)
+    }
+
+    pub(crate) fn missing_field(&self, name: &str) -> Breach {
+        let line_type = line_type(&self.line);
+        self.breach(format!("The core's answer to `{line_type}` has no field `{name}`."), SHAPE)
+    }
+}
+
+impl Breach {
+    pub(crate) fn quoting(mut self, label: &'static str, text: &str) -> Breach {
+        if !text.is_empty() {
+            self.quotes.push(Quote::new(label, excerpt(text)));
+        }
+        self
+    }
+
+    /// Returns how the run ends, unless it has to be repeated first.
+    pub(crate) fn into_ending(self) -> Ending {
+        if self.may_be_machine && !external::is_retry() {
+            external::give_up(self.sentence);
+        }
+        external::breach(self.sentence, self.expected, &self.quotes)
+    }
+
+    pub(crate) fn end_run(self) -> ! {
+        external::end_run(self.into_ending())
+    }
+}
+
+/// Starts the program, and checks that it speaks this version of the protocol.
+pub(crate) fn start_process() -> Result<Process, Breach> {
+    let command = external::command().expect("the core is installed only if there is a command");
+    let mut process = Process::spawn(command).unwrap_or_else(|error| {
+        external::give_up(format!("Cannot start the core `{command}`: {error}"))
+    });
+
+    let result = greet(&mut process);
+    // In the grader, no code of the student has run yet.
+    if let (Err(breach), external::Sample::Secret(_)) = (&result, external::sample()) {
+        let details: Vec<&str> = breach.quotes.iter().skip(1).map(Quote::text).collect();
+        external::give_up(format!(
+            "Cannot start Python. {} {}",
+            breach.sentence,
+            details.join(" ")
+        ));
+    }
+    result.map(|()| process)
+}
+
+fn greet(process: &mut Process) -> Result<(), Breach> {
+    let (exchange, answer) = ask(process, None, Line::Hello { version: VERSION }.to_json())?;
+    match answer.version {
+        Some(VERSION) => Ok(()),
+        Some(other) => Err(exchange.breach(
+            format!(
+                "The core speaks version {other} of the protocol, but the kit speaks {VERSION}."
+            ),
+            "It should answer with the kit's version. `cargo labs upgrade` gets a newer kit.",
+        )),
+        None => Err(exchange.missing_field("version")),
+    }
+}
+
+/// Sends a line about the server with this ID. What the program wrote to standard error meanwhile
+/// becomes part of the answer's prints.
+pub(crate) fn ask(
+    process: &mut Process,
+    id: Option<u64>,
+    line: String,
+) -> Result<(Exchange, Answer), Breach> {
+    let full_line = match id {
+        Some(id) => format!("{{\"id\":{id},{}\n", &line[1..]),
+        None => format!("{line}\n"),
+    };
+    let mut bytes = Vec::with_capacity(512);
+    let result = process.exchange(&full_line, &mut bytes);
+    let errors = process.take_errors();
+    let start = &bytes[..bytes.len().min(MAX_QUOTE_BYTES + 4)];
+    let quote = String::from_utf8_lossy(start).trim_end().to_owned();
+    let mut exchange = Exchange { line, answer: quote, digest: 0 };
+
+    let parsed = match result {
+        Ok(()) => {
+            serde_json::from_slice(&bytes).map_err(|error| malformed(&exchange, &bytes, error))
+        }
+        Err(reason) => Err(unanswered(&exchange, reason)),
+    };
+    let mut answer: Answer = parsed.map_err(|breach| with_errors(breach, &errors))?;
+
+    sort_sends(&mut answer.effects);
+    let mut hasher = DefaultHasher::new();
+    (&answer.effects, &answer.state, &answer.error).hash(&mut hasher);
+    exchange.digest = hasher.finish();
+    if !errors.is_empty() {
+        answer.printed = Some(answer.printed.unwrap_or_default() + &errors);
+    }
+    Ok((exchange, answer))
+}
+
+fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Breach {
+    let line_type = line_type(&exchange.line);
+    if !bytes.trim_ascii_start().starts_with(b"{") {
+        let what = if exchange.answer.is_empty() { "an empty line" } else { "other text" };
+        let sentence = format!("The core printed {what} in place of its answer to `{line_type}`.");
+        return exchange.breach(sentence, SHAPE);
+    }
+
+    // The position would make equal mistakes look different.
+    let message = error.to_string();
+    let problem = message.split(" at line ").next().unwrap_or_default();
+    let problem = excerpt(&problem.replace("unknown variant", "unknown value"));
+    let sentence = format!("The core's answer to `{line_type}` is invalid: {problem}.");
+    let breach = exchange.breach(sentence, SHAPE);
+    if error.column() <= MAX_QUOTE_BYTES {
+        return breach;
+    }
+    let end = error.column().min(bytes.len());
+    breach.quoting("at", &String::from_utf8_lossy(&bytes[end.saturating_sub(160)..end]))
+}
+
+fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
+    let line_type = line_type(&exchange.line);
+    let (what, expected) = match reason {
+        NoAnswer::Exited(status) => {
+            let status = status.map_or_else(String::new, |status| format!(" ({status})"));
+            let expected = "It should keep answering lines until its standard input ends.";
+            (format!("ended{status}"), expected)
+        }
+        NoAnswer::Stopped(Hang::Loop) => (
+            "used up its CPU time".to_owned(),
+            "A step should take microseconds. The core may be in an endless loop.",
+        ),
+        NoAnswer::Stopped(Hang::Asleep) => (
+            "went to sleep".to_owned(),
+            "It should end each answer with a line break, flush its output, and never wait for \
+             anything but the next line.",
+        ),
+        NoAnswer::Stopped(Hang::Flood) => (
+            format!("wrote over {} MiB to standard error", MAX_ERROR_BYTES >> 20),
+            "It should print less. The core may be in an endless loop.",
+        ),
+        NoAnswer::TooLong => (format!("wrote a line of {} MiB", MAX_LINE_BYTES >> 20), SHAPE),
+    };
+    let sentence = format!("The core {what} before it had answered `{line_type}`.");
+    let may_be_machine = matches!(reason, NoAnswer::Exited(_));
+    Breach { may_be_machine, ..exchange.breach(sentence, expected) }
+}
+
+/// Quotes standard error. Python says why it stopped at the end, and Go at the start.
+fn with_errors(mut breach: Breach, errors: &str) -> Breach {
+    let mut lines: Vec<&str> = errors.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines.dedup();
+    if lines.len() > MAX_ERROR_LINES {
+        let half = MAX_ERROR_LINES / 2;
+        lines.splice(half..lines.len() - half, ["…"]);
+    }
+    for (number, line) in lines.into_iter().enumerate() {
+        breach = breach.quoting(if number == 0 { "stderr" } else { "" }, line.trim());
+    }
+    breach
+}
+
+/// Orders the sends between two writes: the first one to each server, then the second, and so on.
+/// The order in which a program iterates over its peers then makes no difference.
+fn sort_sends(effects: &mut [Effect]) {
+    let is_write = |effect: &Effect| {
+        use Effect::{Compact, WriteLog, WriteSnapshot, WriteTerm};
+        matches!(effect, WriteTerm { .. } | WriteLog { .. } | WriteSnapshot { .. } | Compact { .. })
+    };
+    for effects in effects.split_mut(is_write) {
+        let mut counts = [0_usize; 256];
+        let mut positions = Vec::new();
+        let mut sends = Vec::new();
+        for (position, effect) in effects.iter_mut().enumerate() {
+            if let Effect::Send { to, .. } = *effect {
+                counts[usize::from(to)] += 1;
+                positions.push(position);
+                let send = std::mem::replace(effect, Effect::Compact { upto: 0 });
+                sends.push((counts[usize::from(to)], to, send));
+            }
+        }
+
+        sends.sort_by_key(|(count, to, _)| (*count, *to));
+        for (position, (_, _, send)) in positions.into_iter().zip(sends) {
+            effects[position] = send;
+        }
+    }
+}
+
+/// Returns the `type` of one of the kit's lines.
+pub(crate) fn line_type(line: &str) -> &str {
+    let rest = line.split_once("\"type\":\"").map_or("", |(_, rest)| rest);
+    rest.split('"').next().unwrap_or_default()
+}
+
+pub(crate) fn excerpt(text: &str) -> String {
+    match text.char_indices().find(|(offset, _)| *offset >= MAX_QUOTE_BYTES) {
+        Some((offset, _)) => format!("{}…", &text[..offset]),
+        None => text.to_owned(),
+    }
+}

@@ -1,0 +1,161 @@
+//! A running program, and the pool that keeps it between the runs of a test.
+//!
+//! Invariant: no process outlives the test program, even if that is killed.
+
+use crate::monitor::{Hang, Watch};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tempfile::NamedTempFile;
+
+/// The longest line of a correct core, with several commands of 8 MiB, is far shorter.
+pub(crate) const MAX_LINE_BYTES: u64 = 128 << 20;
+
+/// Processes that no run is using, oldest first.
+static POOL: Mutex<Vec<Process>> = Mutex::new(Vec::new());
+/// IDs are unique across processes, so a stale one never names another server.
+static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+
+pub(crate) fn new_id() -> u64 {
+    NEXT_ID.fetch_add(1, Ordering::Relaxed)
+}
+
+pub(crate) struct Process {
+    pub(crate) id: u64,
+    /// The test that started it. No other uses it, so it cannot reveal a secret test's inputs.
+    test: Option<&'static str>,
+    /// The servers that it still has to be told to stop.
+    pub(crate) unused_servers: Vec<u64>,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+    /// Its standard error. A file cannot fill up and block it, and needs no thread to read it.
+    errors: File,
+    watch: Arc<Watch>,
+}
+
+/// Why a line got no answer.
+pub(crate) enum NoAnswer {
+    Exited(Option<ExitStatus>),
+    Stopped(Hang),
+    TooLong,
+}
+
+impl Process {
+    pub(crate) fn spawn(command: &str) -> io::Result<Process> {
+        let words = shlex::split(command).unwrap_or_default();
+        let Some((program, arguments)) = words.split_first() else {
+            return Err(io::Error::other("the command is empty, or a quote is not closed"));
+        };
+        let root = raftlab_cargo::workspace_root();
+        let program = if program.contains('/') { root.join(program) } else { program.into() };
+
+        let file = NamedTempFile::new()?;
+        let mut command = Command::new(program);
+        command.args(arguments).current_dir(root);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file.reopen()?);
+        command.env("PYTHONHASHSEED", "0").env_remove(scenario::external::SAMPLE_VAR);
+
+        let mut family = Family::spawn(command)?;
+        Ok(Process {
+            id: new_id(),
+            test: scenario::running(),
+            unused_servers: Vec::new(),
+            input: family.program.stdin.take().expect("it is piped"),
+            output: BufReader::with_capacity(1 << 16, family.program.stdout.take().expect("piped")),
+            errors: file.reopen()?,
+            watch: Watch::new(family, file.reopen()?),
+        })
+    }
+
+    /// Takes a process of this thread's test from the pool.
+    pub(crate) fn from_pool() -> Option<Process> {
+        let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
+        let position = pool.iter().position(|process| process.test == scenario::running())?;
+        Some(pool.remove(position))
+    }
+
+    pub(crate) fn return_to_pool(self) {
+        let capacity = std::thread::available_parallelism().map_or(1, usize::from) * 2;
+        let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
+        pool.push(self);
+        let oldest = if pool.len() > capacity { Some(pool.remove(0)) } else { None };
+        drop(pool);
+        drop(oldest);
+    }
+
+    /// Writes a line and reads the answer. `answer` also receives an incomplete one.
+    pub(crate) fn exchange(&mut self, line: &str, answer: &mut Vec<u8>) -> Result<(), NoAnswer> {
+        self.watch.begin(line);
+        // A program that has exited may have left an answer, which the report should quote.
+        let _ = self.input.write_all(line.as_bytes());
+        let _ = self.output.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', answer);
+
+        let result = if answer.ends_with(b"\n") {
+            Ok(())
+        } else if answer.len() as u64 == MAX_LINE_BYTES {
+            Err(NoAnswer::TooLong)
+        } else {
+            Err(NoAnswer::Exited(self.watch.wait_for_exit()))
+        };
+        match self.watch.end() {
+            Some(hang) => Err(NoAnswer::Stopped(hang)),
+            None => result,
+        }
+    }
+
+    /// Returns what the program has written to standard error since the last call.
+    pub(crate) fn take_errors(&mut self) -> String {
+        // Usually there is nothing, and `read_to_end` would make several system calls.
+        let mut first = [0];
+        let Ok(1) = self.errors.read(&mut first) else { return String::new() };
+        let mut bytes = first.to_vec();
+        let _ = (&self.errors).take(MAX_LINE_BYTES).read_to_end(&mut bytes);
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.watch.kill();
+    }
+}
+
+/// A program and all processes that it starts.
+pub(crate) struct Family {
+    pub(crate) program: Child,
+    /// Leads their process group, and kills it as soon as its standard input is closed. The system
+    /// does that even if the test program is killed.
+    #[cfg(unix)]
+    guard: Child,
+}
+
+impl Family {
+    #[cfg(unix)]
+    fn spawn(mut command: Command) -> io::Result<Family> {
+        use std::os::unix::process::CommandExt;
+
+        let mut guard = Command::new("/bin/sh");
+        guard.args(["-c", "read line; kill -s KILL 0"]).process_group(0);
+        let mut guard =
+            guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        match command.process_group(guard.id() as i32).spawn() {
+            Ok(program) => Ok(Family { program, guard }),
+            Err(error) => guard.wait().and(Err(error)),
+        }
+    }
+
+    #[cfg(not(unix))]
+    fn spawn(mut command: Command) -> io::Result<Family> {
+        Ok(Family { program: command.spawn()? })
+    }
+
+    /// Errors mean that a process has exited already.
+    pub(crate) fn kill(&mut self) {
+        #[cfg(unix)]
+        let _ = self.guard.wait();
+        let _ = self.program.kill();
+        let _ = self.program.wait();
+    }
+}

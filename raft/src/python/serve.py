@@ -1,0 +1,262 @@
+"""Runs the core in raft.py for the tests. This file belongs to the kit.
+
+It speaks the protocol in labs/book/src/core-protocol.md on standard input and output.
+"""
+
+import io
+import json
+import os
+import signal
+import sys
+from binascii import a2b_base64, b2a_base64
+from enum import Enum
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+if sys.version_info < (3, 10):  # noqa: UP036
+    sys.exit(f"lab 2 needs Python 3.10 or later, but {sys.executable} is {sys.version}")
+
+import raftkit as kit
+
+if TYPE_CHECKING:
+    from raft import Raft
+
+Json = dict[str, Any]
+
+VERSION = 1
+STUDENT_FILE = "raft.py"
+# Where reports say that the files are, also in the grader.
+FOLDER = "raft/src/python"
+# Fields with this prefix do not affect what a core does, so explorations ignore them.
+IGNORED_PREFIX = "debug_"
+LOOP_CHECK_SECONDS = 0.2
+
+TYPES = {
+    kit.Vote: "vote",
+    kit.PreVote: "pre_vote",
+    kit.AppendArgs: "append",
+    kit.InstallArgs: "install",
+    kit.VoteReply: "vote",
+    kit.AppendReply: "append",
+    kit.InstallReply: "install",
+    kit.Send: "send",
+    kit.Reply: "reply",
+    kit.SetTimer: "set_timer",
+    kit.StopTimer: "stop_timer",
+    kit.Accept: "accept",
+    kit.Refuse: "refuse",
+    kit.Apply: "apply",
+    kit.Restore: "restore",
+    kit.WriteTerm: "write_term",
+    kit.WriteLog: "write_log",
+    kit.WriteSnapshot: "write_snapshot",
+    kit.Compact: "compact",
+}
+
+
+# ---- Inputs --------------------------------------------------------------------------------------
+
+
+def read_entries(entries: list[Json]) -> list[kit.Entry]:
+    return [
+        kit.Entry(entry["term"], None if entry["command"] is None else a2b_base64(entry["command"]))
+        for entry in entries
+    ]
+
+
+def read_request(fields: Json) -> kit.Req:
+    kind = fields.pop("type")
+    if kind == "append":
+        fields["entries"] = read_entries(fields["entries"])
+        return kit.AppendArgs(**fields)
+    if kind == "install":
+        fields["data"] = a2b_base64(fields["data"])
+        return kit.InstallArgs(**fields)
+    return kit.Vote(**fields) if kind == "vote" else kit.PreVote(**fields)
+
+
+def read_reply(fields: Json) -> kit.Rep:
+    kind = fields.pop("type")
+    if kind == "append":
+        conflict = fields["conflict"] and kit.Conflict(**fields["conflict"])
+        return kit.AppendReply(fields["term"], fields["success"], conflict)
+    return kit.InstallReply(**fields) if kind == "install" else kit.VoteReply(**fields)
+
+
+def read_saved(saved: Json) -> kit.Saved:
+    snap = saved["snapshot"]
+    return kit.Saved(
+        kit.Hard(saved["term"], saved["vote"]),
+        snap and kit.Snap(snap["index"], snap["term"], a2b_base64(snap["data"])),
+        kit.Log(saved["base_index"], saved["base_term"], read_entries(saved["entries"])),
+    )
+
+
+# ---- Answers -------------------------------------------------------------------------------------
+
+
+def to_json(value: object) -> object:
+    """Convert a value that the JSON encoder does not know."""
+    kind = TYPES.get(type(value))
+    if kind:
+        return {"type": kind, **vars(value)}
+    if isinstance(value, (kit.Entry, kit.Conflict, kit.Snap)):
+        return vars(value)
+    if isinstance(value, (bytes, bytearray)):
+        return b2a_base64(value, newline=False).decode()
+    if type(value) is kit.VoteArgs:
+        raise TypeError("cannot send a plain VoteArgs; send a Vote or a PreVote")
+    raise TypeError(f"an effect contains {value!r}, which is not a type that effects can have")
+
+
+def describe(value: object) -> object:
+    """Convert any field to JSON, so that equal values give equal results."""
+    if isinstance(value, Enum):
+        return value.name
+    if value is None or isinstance(value, (int, str)):
+        return value
+    if isinstance(value, (bytes, bytearray)):
+        return to_json(value)
+    if isinstance(value, dict):
+        return {str(key): describe(item) for key, item in value.items()}
+    if isinstance(value, (set, frozenset)):
+        return sorted(map(describe, value), key=repr)
+    if isinstance(value, (list, tuple)):
+        return [describe(item) for item in value]
+    if hasattr(value, "__dict__") and not callable(value):
+        fields = vars(value).items()
+        return {
+            name: describe(item) for name, item in fields if not name.startswith(IGNORED_PREFIX)
+        }
+    # The text of a function contains an address.
+    return getattr(value, "__qualname__", None) or repr(value)
+
+
+def describe_error(error: BaseException) -> Json:
+    """Return an exception, with the last line of the student's file that it passed through."""
+    location = None
+    traceback = error.__traceback__
+    while traceback:
+        if os.path.basename(traceback.tb_frame.f_code.co_filename) == STUDENT_FILE:
+            location = f"{FOLDER}/{STUDENT_FILE}:{traceback.tb_lineno}"
+        traceback = traceback.tb_next
+    if isinstance(error, SyntaxError) and location is None:
+        location = f"{FOLDER}/{os.path.basename(error.filename or '')}:{error.lineno}"
+
+    if isinstance(error, NotImplementedError):
+        return {"message": str(error), "location": location, "not_implemented": True}
+    return {"message": f"{type(error).__name__}: {error}".rstrip(": "), "location": location}
+
+
+# ---- The program ---------------------------------------------------------------------------------
+
+
+class Program:
+    """Holds the servers of a test, by ID."""
+
+    def __init__(self) -> None:
+        self.cores: dict[int, Raft] = {}
+        self.lines_read = 0
+        self.lines_at_last_check = 0
+
+    def answer(self, line: Json) -> Json:
+        kind = line["type"]
+        if kind == "hello":
+            return {"version": VERSION}
+        if kind == "stop":
+            self.cores.pop(line["id"], None)
+            return {}
+        if kind == "inspect":
+            return {"fields": describe(self.cores[line["id"]])}
+
+        out: list[kit.Effect] = []
+        core = self.start(line, out) if kind == "start" else self.step(line, out)
+        state = {
+            "term": core.term,
+            "role": core.role,
+            "vote": core.vote,
+            "leader": core.leader,
+            "commit": core.commit,
+            "last_index": core.log.last_index(),
+            "last_term": core.log.last_term(),
+        }
+        return {"effects": out, "state": state}
+
+    def start(self, line: Json, out: list[kit.Effect]) -> "Raft":
+        # Imported here, so that a syntax error in the student's file is reported like any other.
+        import dispatch
+
+        self.dispatch = dispatch
+        config = kit.Config(**line["config"])
+        core = dispatch.start(line["me"], config, read_saved(line["saved"]), out)
+        self.cores[line["id"]] = core
+        return core
+
+    def step(self, line: Json, out: list[kit.Effect]) -> "Raft":
+        dispatch = self.dispatch
+        core = self.cores[line["id"]]
+        before = core.hard()
+        was_leader = core.role is kit.Role.LEADER
+
+        kind = line["type"]
+        if kind == "request":
+            dispatch.on_request(core, read_request(line["request"]), out)
+        elif kind == "reply":
+            request, reply = read_request(line["request"]), read_reply(line["reply"])
+            dispatch.on_reply(core, line["peer"], request, reply, line["late"], out)
+        elif kind == "failed":
+            dispatch.on_failed_call(core, line["peer"], read_request(line["request"]))
+        elif kind == "timer":
+            dispatch.on_timer(core, kit.Timer(line["timer"]), out)
+        elif kind == "written":
+            hard = kit.Hard(line["term"], line["vote"])
+            dispatch.on_written(core, kit.Durable(hard, line["last_index"], line["last_term"]), out)
+        elif kind == "propose":
+            core.on_propose(a2b_base64(line["command"]), out)
+        elif kind == "snapshot":
+            core.on_snapshot(line["index"], a2b_base64(line["data"]), out)
+
+        dispatch.finish(core, before, was_leader, out)
+        return core
+
+    def report_loop(self, _signal: int, frame: FrameType | None) -> None:
+        """Print where a long step is. If the kit stops it, its report shows the last such line."""
+        is_same_step = self.lines_read == self.lines_at_last_check
+        self.lines_at_last_check = self.lines_read
+        while frame and os.path.basename(frame.f_code.co_filename) != STUDENT_FILE:
+            frame = frame.f_back
+        if frame and is_same_step:
+            place = f"{frame.f_code.co_name} ({FOLDER}/{STUDENT_FILE}:{frame.f_lineno})"
+            os.write(2, f"still running in {place}\n".encode())
+
+
+def main() -> None:
+    program = Program()
+    if sys.platform != "win32":
+        signal.signal(signal.SIGVTALRM, program.report_loop)
+        signal.setitimer(signal.ITIMER_VIRTUAL, LOOP_CHECK_SECONDS, LOOP_CHECK_SECONDS)
+
+    # What the student's code prints becomes part of the answer, and what it reads is empty.
+    lines, answers = sys.stdin.buffer, sys.stdout.buffer
+    sys.stdin = io.StringIO()
+    sys.stdout = sys.stderr = printed = io.StringIO()
+    decode = json.JSONDecoder().raw_decode
+    encode = json.JSONEncoder(default=to_json, separators=(",", ":"), check_circular=False).encode
+
+    for line in lines:
+        program.lines_read += 1
+        try:
+            text = encode(program.answer(decode(line.decode())[0]))
+        except BaseException as error:  # noqa: BLE001
+            text = encode({"error": describe_error(error)})
+        if printed.tell():
+            output = printed.getvalue().encode(errors="replace").decode()
+            text = encode({**json.loads(text), "printed": output})
+            printed.seek(0)
+            printed.truncate()
+        answers.write(f"{text}\n".encode())
+        answers.flush()
+
+
+if __name__ == "__main__":
+    main()
