@@ -11,6 +11,7 @@ use scenario::program::{AsyncFunction, Dial, Entry, Environment, Program, Progra
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::rc::Rc;
+use std::sync::OnceLock;
 use tarpc::ServerError;
 use tarpc::client::RpcError;
 
@@ -18,6 +19,13 @@ use tarpc::client::RpcError;
 pub type Procedure<Argument, Output> = AsyncFunction<Node, Argument, Output>;
 
 static START: Start<Node, u8> = Start { name: "start a node", run: start_node };
+
+/// The suite's code for a server.
+pub(crate) static SERVER_CODE: OnceLock<fn(Node)> = OnceLock::new();
+
+pub(crate) fn start_server(node: Node) {
+    SERVER_CODE.get().expect("`main` has set it")(node);
+}
 
 /// Lists the [`Procedure`]s that the tests call. Call it before [`main`](crate::main).
 pub fn offer(procedures: &[&'static dyn Entry]) {
@@ -50,7 +58,7 @@ fn start_node(environment: Environment, servers: u8) -> Node {
     protocol::record_by_default(host.recorder().clone());
     let node = Node::start(host.clone(), host.disk(), Rc::new(GuestNetwork(environment)), servers);
     if node.id().server().is_some() {
-        crate::test::start_server(node.clone());
+        start_server(node.clone());
     }
     node
 }

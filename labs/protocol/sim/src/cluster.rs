@@ -89,7 +89,7 @@ impl Launcher {
             return;
         }
         let node = self.node(server.into());
-        let start = self.own_start.unwrap_or(crate::test::start_server);
+        let start = self.own_start.unwrap_or(apart::start_server);
         self.sim.on_sync(server.into(), || start(node));
     }
 

@@ -130,7 +130,6 @@ impl Test {
 }
 
 struct Suite {
-    start: fn(Node),
     rules: Vec<Rule>,
     tests: Vec<Test>,
 }
@@ -154,14 +153,10 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
     }
     protocol::install_subscriber();
     crate::offer(&[]);
-    let suite = SUITE.get_or_init(|| Suite { start, rules, tests });
+    crate::apart::SERVER_CODE.get_or_init(|| start);
+    let suite = SUITE.get_or_init(|| Suite { rules, tests });
     let scenarios: Vec<_> = suite.tests.iter().map(|test| test.scenario(suite)).collect();
     scenario::main(&scenarios, Vec::new())
-}
-
-/// Runs the suite's code for a server.
-pub(crate) fn start_server(node: Node) {
-    (SUITE.get().expect("`main` has set the suite").start)(node);
 }
 
 fn run(seed: u64) -> Run {
