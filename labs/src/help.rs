@@ -3,8 +3,9 @@
 //! Every visible command belongs to a group. The groups for students come first.
 
 use crate::cli::Cli;
+use crate::external_core;
 use crate::layout::{WIDTH, paragraph};
-use clap::{Command, CommandFactory, FromArgMatches};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 
 /// The groups and their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
@@ -21,14 +22,14 @@ const GROUPS: [(&str, &[&str]); 7] = [
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n\nOptions:\n{options}";
 
 /// Parses the command line. Exits the process on a usage error or a request for help.
-pub fn parse() -> Cli {
+pub fn parse() -> (Cli, ArgMatches) {
     let matches = command().get_matches();
-    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    (Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), matches)
 }
 
 /// Returns the command-line definition with grouped help.
 pub fn command() -> Command {
-    let command = Cli::command().max_term_width(WIDTH);
+    let command = external_core::add_option(Cli::command()).max_term_width(WIDTH);
     let groups = groups(&command);
     command.help_template(TEMPLATE).after_help(groups)
 }

@@ -12,6 +12,7 @@ pub mod demo;
 pub mod doctor;
 pub mod error;
 pub mod explore;
+pub mod external_core;
 mod extra_parts;
 pub mod files;
 pub mod fingerprint;

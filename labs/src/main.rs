@@ -2,13 +2,22 @@
 
 use labs::cli::Command;
 use labs::many_seeds::{soak, stress};
-use labs::{add_tests, help, hint, new, progress, reset, submit, watch};
+use labs::{add_tests, external_core, help, hint, new, progress, reset, submit, watch};
 use labs::{demo, doctor, error, explore, play, replay, run, shrink, starter, step, upgrade};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     error::exit_quietly_when_output_closes();
-    let result = match help::parse().command {
+    let (cli, matches) = help::parse();
+    let result = external_core::restart_if_requested(&matches).unwrap_or_else(|| run(cli.command));
+    result.unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        error.exit_code()
+    })
+}
+
+fn run(command: Command) -> Result<ExitCode, error::CliError> {
+    match command {
         Command::Progress(arguments) => progress::main(&arguments),
         Command::Hint(arguments) => hint::main(&arguments),
         Command::Watch(arguments) => watch::main(&arguments),
@@ -33,9 +42,5 @@ fn main() -> ExitCode {
         Command::AddTests(arguments) => add_tests::main(&arguments),
         Command::Starter(arguments) => starter::main("starter", &arguments),
         Command::CheckStarter(arguments) => starter::main("check-starter", &arguments),
-    };
-    result.unwrap_or_else(|error| {
-        eprintln!("error: {error}");
-        error.exit_code()
-    })
+    }
 }

@@ -8,7 +8,7 @@ use crate::run::{self, Suite};
 use crate::shrink::{self, Schedule};
 use crate::table::{self, Row};
 use crate::targets::{Request, Seeds, Traces, Workspace};
-use scenario::last_result::{ExplainedResult, built_ms};
+use scenario::last_result::{ExplainedResult, tested_ms};
 use scenario::line::{CauseKind, Listed, RunLine, RunVerdict};
 use scenario::shell_word;
 use std::path::{Path, PathBuf};
@@ -72,7 +72,8 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
         let results = in_part.filter_map(|other| last.remove(&other.name));
         Vec::from_iter(results.filter(|last| last.result.failed.is_some()))
     };
-    let is_current = |last: &ExplainedResult| last.result.built_ms == built_ms(suite.binary.path());
+    let is_current =
+        |last: &ExplainedResult| last.result.built_ms == tested_ms(suite.binary.path());
 
     if run.verdict == RunVerdict::Pass && !failures_in_part().iter().all(is_current) {
         let part = &scenario.part;

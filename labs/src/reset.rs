@@ -101,8 +101,8 @@ fn replace_functions(current: &str, stubs: &str, part: &str) -> anyhow::Result<S
         let (Some(old), Some(new)) = (lines_of(&text, part, &name), lines_of(stubs, part, &name))
         else {
             bail!(
-                "cannot find where `{name}` starts and ends. Keep the `// region` comment above \
-                 it, run `cargo fmt`, and try again"
+                "cannot find where `{name}` starts and ends. Keep the `region` comment above \
+                 it, format the file, and try again"
             );
         };
         let mut lines: Vec<&str> = text.lines().collect();
@@ -118,6 +118,9 @@ fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
     let start = locate("", text, part, function).filter(|found| found.task.is_some())?.line - 1;
     let lines: Vec<&str> = text.lines().map(str::trim_end).skip(start).collect();
     let indent = &lines[0][..lines[0].len() - lines[0].trim_start().len()];
+    if lines[0].trim_start().starts_with("def ") {
+        return Some(start..start + python_length(&lines, indent));
+    }
     let closing = format!("{indent}}}");
     let last =
         if lines[0].ends_with('}') { 0 } else { lines.iter().position(|line| *line == closing)? };
@@ -131,4 +134,18 @@ fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
     };
     let is_single_function = !lines[..last].iter().skip(1).any(is_outside);
     is_single_function.then_some(start..start + last + 1)
+}
+
+/// Returns the number of lines of the Python function that starts `lines`.
+fn python_length(lines: &[&str], indent: &str) -> usize {
+    let mut length = 1;
+    for (index, line) in lines.iter().enumerate().skip(1) {
+        // A long signature ends at the function's own indentation.
+        if line.strip_prefix(indent).is_some_and(|rest| rest.starts_with([' ', '\t', ')'])) {
+            length = index + 1;
+        } else if !line.is_empty() && !line.trim_start().starts_with('#') {
+            break;
+        }
+    }
+    length
 }

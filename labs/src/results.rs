@@ -3,7 +3,7 @@
 
 use crate::table::Row;
 use crate::targets::Binary;
-use scenario::last_result::{built_ms, record_failure, record_passes};
+use scenario::last_result::{record_failure, record_passes, tested_ms};
 use scenario::line::RunLine;
 use std::path::Path;
 
@@ -13,7 +13,7 @@ pub(crate) fn record<'a>(
     program: &Binary,
     rows: impl IntoIterator<Item = &'a Row>,
 ) {
-    let built_ms = built_ms(program.path());
+    let built_ms = tested_ms(program.path());
     for row in rows {
         let scenario = &row.scenario;
         let seeds: Vec<u64> = row.runs.iter().map(|run| run.seed).collect();

@@ -21,14 +21,24 @@ pub struct Location {
 /// with the function's name.
 pub fn is_stub(text: &str, part: &str, function: &str) -> bool {
     let message = format!("\"{part}: {function}: ");
-    text.lines().any(|line| line.contains(&message) && !line.trim_start().starts_with("//"))
+    text.lines().any(|line| line.contains(&message) && comment(line).is_none())
+}
+
+/// Returns the text of a line that is only a comment, in Rust or in Python.
+fn comment(line: &str) -> Option<&str> {
+    let line = line.trim();
+    line.strip_prefix("//").or(line.strip_prefix('#'))
+}
+
+/// Returns the task, if this line is one of the part's markers.
+fn marked_task<'a>(line: &'a str, part: &str) -> Option<&'a str> {
+    comment(line)?.strip_prefix(" region ")?.strip_prefix(part)?.strip_prefix(':')
 }
 
 /// Returns the functions that have a marker for this part, in order.
 pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
-    let marker = format!("// region {part}:");
     let lines: Vec<&str> = text.lines().collect();
-    let markers = (0..lines.len()).filter(|index| lines[*index].trim_start().starts_with(&marker));
+    let markers = (0..lines.len()).filter(|index| marked_task(lines[*index], part).is_some());
     let function_after = |index: usize| {
         lines[index + 1..].iter().take(MAX_MARKER_DISTANCE).find_map(|line| declared_function(line))
     };
@@ -53,19 +63,18 @@ pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Loca
 
 /// Returns the name of the function that this line declares.
 fn declared_function(line: &str) -> Option<&str> {
-    let (before, after) = line.split_once("fn ")?;
+    let (before, after) = line.split_once("fn ").or(line.split_once("def "))?;
     let length = after.find(|character: char| !character.is_alphanumeric() && character != '_')?;
-    let is_code = !before.contains("//") && (before.is_empty() || before.ends_with(' '));
+    let is_code = !before.contains("//")
+        && !before.contains("# ")
+        && (before.is_empty() || before.ends_with(' '));
     (is_code && length > 0 && after[length..].starts_with(['(', '<'])).then_some(&after[..length])
 }
 
 /// Returns the task description from this part's marker directly above a function.
 fn task(lines_above: &[&str], part: &str) -> Option<String> {
-    let marker = format!("// region {part}:");
-    let nearby_lines =
-        lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
-    nearby_lines
-        .filter_map(|line| line.trim().strip_prefix(&marker))
-        .map(|task| task.trim().to_owned())
-        .next()
+    let is_other_function = |line: &str| line.trim() == "}" || declared_function(line).is_some();
+    let nearby_lines = lines_above.iter().rev().take(MAX_MARKER_DISTANCE);
+    let mut nearby_lines = nearby_lines.take_while(|line| !is_other_function(line));
+    nearby_lines.find_map(|line| marked_task(line, part)).map(|task| task.trim().to_owned())
 }

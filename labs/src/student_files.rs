@@ -16,6 +16,10 @@ pub const SOLVED_PARTS_PATH: &str = "labs/solved-parts.txt";
 pub const CORE_DIR: &str = "raft/src/core/";
 /// The file that holds a student-designed core. Submitting it selects the open style.
 pub const OWN_CORE: &str = "raft/src/core/own_core.rs";
+/// The directory of the Python files.
+pub const PYTHON_DIR: &str = "raft/src/python/";
+/// The file that holds lab 2 in Python. Submitting it selects the Python style.
+pub const PYTHON_CORE: &str = "raft/src/python/raft.py";
 /// The start of a line with a [hidden](hide_settings) setting.
 const HIDDEN_SETTING: &str = "#setting ";
 
@@ -61,6 +65,11 @@ impl Part {
     /// Returns whether students write only Raft's core in this part.
     pub fn is_core(&self) -> bool {
         self.files.iter().all(|file| file.starts_with(CORE_DIR))
+    }
+
+    /// Returns whether students write this part in Python.
+    pub fn is_python(&self) -> bool {
+        self.files.iter().any(|file| file == PYTHON_CORE)
     }
 
     /// Returns whether both are parts of one project, or of one numbered lab such as lab 0.
@@ -148,6 +157,17 @@ impl StudentFiles {
             parts: self.parts.iter().map(to_open_style).collect(),
             later: self.later.iter().map(to_open_style).collect(),
         }
+    }
+
+    /// Returns the list for the Python style, with [`PYTHON_CORE`] as the only file of lab 2.
+    pub fn for_python_style(&self) -> StudentFiles {
+        let mut list = self.clone();
+        for part in list.parts.iter_mut().chain(&mut list.later) {
+            if part.is_core() && crate::points::lab(&part.lab) == crate::points::lab("lab2a") {
+                part.files = vec![PYTHON_CORE.to_owned()];
+            }
+        }
+        list
     }
 
     /// Returns every part of the course, including those that have not been handed out yet.

@@ -1,6 +1,8 @@
 //! The tests of the kit that run Cargo or `kit`.
 
 mod cli;
+#[cfg(unix)]
+mod external;
 mod lab0;
 mod protocol;
 

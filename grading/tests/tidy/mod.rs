@@ -179,7 +179,8 @@ protocol-sim: adversary labrpc labrpc-sim protocol raftlab-tokio scenario tracec
 monitors: labrpc raftlab-types scenario tracecheck-judge
 raft-tables: labrpc labrpc-sim monitors raft scenario tracecheck-judge
 raft-explore: labrpc raft raft-tables raftlab-types scenario
-raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-tables raftlab-types scenario tracecheck
+raft-external: labrpc labrpc-sim raft scenario
+raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raft-external raft-tables raftlab-types scenario tracecheck
 kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-tables raft-wal scenario tracecheck
 scenario: raftlab-tokio raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
 labs: scenario tracecheck labrpc raftlab-table

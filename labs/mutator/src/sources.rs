@@ -81,6 +81,20 @@ pub struct Sources {
     list: StudentFiles,
 }
 
+/// Refuses a part that the student writes in Python.
+///
+/// # Errors
+/// Returns an error that says so.
+pub fn require_rust(list: &StudentFiles, part: &str) -> Result<(), CliError> {
+    if list.part(part).is_some_and(|part| part.is_python()) {
+        return Err(CliError::usage(format!(
+            "cannot ask about {part} or plant a bug in it: this needs Rust source, but {part} is in \
+             Python here. To test your predictions, use `cargo labs step`"
+        )));
+    }
+    Ok(())
+}
+
 impl Sources {
     /// Reads the solution from the files of the workspace at `root`.
     ///
@@ -102,7 +116,11 @@ impl Sources {
             }
         }
         let mut files = BTreeMap::new();
-        for part in student_files.parts.iter().filter(|part| part.scripts_for.is_none()) {
+        for part in student_files
+            .parts
+            .iter()
+            .filter(|part| part.scripts_for.is_none() && !part.is_python())
+        {
             for path in &part.files {
                 let Some(text) = text(path) else { continue };
                 let parse_error =

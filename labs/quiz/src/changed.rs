@@ -54,6 +54,7 @@ impl MutatedProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+        mutants::sources::require_rust(&student_files, part)?;
         let parts = student_files.up_to(part).unwrap_or_default();
         let candidates =
             sources.generate(|change| parts.iter().any(|part| part.lab == change.lab))?;

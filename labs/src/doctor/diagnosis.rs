@@ -27,6 +27,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
     if let Some(limits) = facts.os.and_then(scenario::platform_limits) {
         lines.insert(0, Line::warn("system", limits.missing, limits.remedy));
     }
+    lines.extend(facts.python.as_ref().map(|version| check_python(version.as_ref())));
     lines.extend(check_build_settings(facts));
     // Omitted if there is nothing to report.
     lines.extend(facts.held_for_review.iter().map(|finding| {
@@ -202,6 +203,20 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
         lines.push(Line::ok("build", message));
     }
     lines
+}
+
+fn check_python(python: Option<&Result<String, CliError>>) -> Line {
+    let problem = match python {
+        Some(Ok(version)) if parse_version(version) >= Some((3, 10)) => {
+            return Line::ok("python", format!("{version}."));
+        }
+        Some(Ok(version)) => format!("{version} is too old."),
+        Some(Err(error)) => error.message.clone(),
+        None => "Python is not in the PATH.".to_owned(),
+    };
+    let remedy = "install Python 3.10 or later. If it is not called python3, change RAFTLAB_CORE \
+                  in .cargo/config.toml.";
+    Line::fail("python", problem, remedy)
 }
 
 fn check_git(git: Option<&Result<String, CliError>>) -> Line {

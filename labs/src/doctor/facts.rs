@@ -36,6 +36,8 @@ pub struct Facts {
     pub settings: Vec<Setting>,
     /// The output of `git --version`, or why it failed.
     pub git: Option<Result<String, CliError>>,
+    /// The same for Python, if the starter runs lab 2 with it.
+    pub python: Option<Option<Result<String, CliError>>>,
     /// Where the command was run.
     pub location: Location,
     /// Constructs in the student's files that would make the grader hold the submission for review,
@@ -132,6 +134,10 @@ impl Facts {
                 std::env::var(name).ok()
             }),
             git: version("git".as_ref()),
+            python: scenario::external::command()
+                .filter(|command| command.ends_with("serve.py"))
+                .and_then(|command| command.split_whitespace().next())
+                .map(|program| version(program.as_ref())),
             location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             not_graded: starter.as_ref().map(StarterTree::warnings).unwrap_or_default(),

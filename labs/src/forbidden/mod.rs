@@ -81,6 +81,10 @@ fn finding_at(span: Span, problem: String, advice: &'static str) -> Finding {
 
 fn scan(path: &str, text: &str) -> Findings {
     let mut findings = Findings::default();
+    // A core in Python never shares a process with the judge.
+    if path.ends_with(".py") {
+        return findings;
+    }
     let Ok(tokens) = text.parse::<TokenStream>() else { return findings };
     let tokens = test_code::strip(tokens);
     let names = Names::collect(path, &tokens);

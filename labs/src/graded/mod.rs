@@ -100,7 +100,7 @@ impl StudentFiles {
 
 /// Returns whether editing this file of the kit can change a test's result.
 pub fn is_kit_source(path: &str) -> bool {
-    [".rs", ".script", "Cargo.toml"].iter().any(|suffix| path.ends_with(suffix))
+    [".rs", ".py", ".script", "Cargo.toml"].iter().any(|suffix| path.ends_with(suffix))
 }
 
 /// Returns each construct in these files that needs review, with its location.

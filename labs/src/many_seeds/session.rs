@@ -13,6 +13,7 @@ use crate::shrink::relative_path;
 use crate::targets::Binary;
 use anyhow::Context;
 use indicatif::HumanCount;
+use scenario::external;
 use scenario::line::{Line, Listed, RunLine, RunVerdict};
 use std::num::NonZeroU64;
 use std::path::PathBuf;
@@ -377,6 +378,15 @@ fn hash(suites: &[Suite]) -> Result<String, CliError> {
         let bytes = std::fs::read(path)
             .with_context(|| format!("cannot read the test program {}", path.display()))?;
         hasher.update(&bytes);
+    }
+
+    if std::env::var_os(external::OPTION_VAR).is_some() {
+        // Nothing shows whether such a program has changed, so its runs are never resumed.
+        hasher.update(format!("{:?}", std::time::SystemTime::now()).as_bytes());
+    } else if let Some(command) = external::command() {
+        hasher.update(command.as_bytes());
+        let source = raftlab_cargo::workspace_root().join(crate::student_files::PYTHON_CORE);
+        hasher.update(&std::fs::read(source).unwrap_or_default());
     }
     Ok(format!("{:032x}", hasher.digest128()))
 }

@@ -132,9 +132,7 @@ fn cargo_test(
 ) -> Result<Command, CliError> {
     let mut command = workspace.cargo();
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json"]).args(settings);
-    for package in workspace.packages(parts)? {
-        command.args(["--package", &package]);
-    }
+    command.args(targets::select_packages(workspace.packages(parts)?.iter().map(String::as_str)));
     // The student's own setting could turn warnings into errors.
     command.env("CARGO_BUILD_WARNINGS", "warn").stdin(Stdio::null()).stderr(Stdio::inherit());
     Ok(command)

@@ -13,7 +13,7 @@ pub use isolated::Cores;
 
 use crate::cargo;
 use crate::error::CliError;
-use scenario::{last_program, packages_with_part};
+use scenario::{external, last_program, packages_with_part};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -127,9 +127,7 @@ impl Workspace {
             target,
             "--message-format=json-render-diagnostics",
         ]);
-        command
-            .args(packages.into_iter().flat_map(|name| ["--package", name]))
-            .stdin(Stdio::null());
+        command.args(select_packages(packages)).stdin(Stdio::null());
         command
     }
 
@@ -236,4 +234,16 @@ pub fn directory(root: &Path) -> PathBuf {
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
     let configured_dir = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
     configured_dir.map_or_else(|| target.join("raftlab"), PathBuf::from)
+}
+
+/// Returns Cargo's options that select these packages, and support for the core if it is needed.
+pub(crate) fn select_packages<'a>(packages: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut options = Vec::new();
+    for package in packages {
+        options.extend(["--package", package]);
+        if package == "raft" && external::command().is_some() {
+            options.extend(["--features", external::FEATURE]);
+        }
+    }
+    options
 }

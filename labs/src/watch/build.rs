@@ -2,7 +2,7 @@
 
 use crate::cargo;
 use crate::error::CliError;
-use crate::targets::{Binary, Workspace};
+use crate::targets::{Binary, Workspace, select_packages};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
@@ -25,7 +25,7 @@ pub(crate) fn build(
 ) -> Result<Build, CliError> {
     let mut command = workspace.cargo();
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--color=never"]);
-    command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
+    command.args(select_packages(workspace.packages(tests)?.iter().map(String::as_str)));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(cargo::spawn_error)?;
 

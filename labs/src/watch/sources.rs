@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself
 /// writes it.
-const EXTENSIONS: [&str; 3] = ["rs", "toml", "script"];
+const EXTENSIONS: [&str; 4] = ["rs", "py", "toml", "script"];
 /// Folders that contain no sources of this workspace.
 const IGNORED_DIRS: [&str; 3] = ["target", "vendor", "node_modules"];
 

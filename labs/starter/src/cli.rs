@@ -43,7 +43,8 @@ pub struct StarterArguments {
     /// write lab0b,lab2a for both.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
-    /// How much of the Raft core to provide: function stubs, or only the interface [default: as in
+    /// How much of the Raft core to provide: function stubs, only the interface, or function stubs
+    /// in Python [default: as in
     /// labs/course.toml, or guided].
     #[arg(long, value_enum)]
     pub style: Option<Style>,
@@ -58,7 +59,7 @@ pub struct StarterArguments {
 /// Options of `check-starter`.
 #[derive(Debug, Args)]
 pub struct CheckArguments {
-    /// Which starter to check: the guided one, part by part, or the open one with a complete core.
+    /// Which starter to check: the guided one, part by part, or another one with a complete core.
     #[arg(long, value_enum, default_value_t)]
     pub style: Style,
     /// Number of seeds that the solution must pass at every step.

@@ -1,7 +1,7 @@
 //! Adapts the README and the book to a course: its name, parts, points and deadlines.
 //!
 //! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
-//! what is named: a part, the `store`, or a `course` file. `<!-- without NAME -->` is the opposite,
+//! what is named: a part, the `store`, the `python` style, or a `course` file. `<!-- without NAME -->` is the opposite,
 //! so no starter has a passage `<!-- without starter -->`. Passages can be nested.
 
 use crate::course::{Course, LateRule, Rubric};
@@ -27,7 +27,11 @@ pub(crate) fn adapt(
         Some(course) => !course.parts.contains(&part.lab),
         None => part.standalone && withheld.contains(part),
     };
-    let omitted: Vec<&str> = list.all().filter(is_omitted).map(|part| part.lab.as_str()).collect();
+    let mut omitted: Vec<&str> =
+        list.all().filter(is_omitted).map(|part| part.lab.as_str()).collect();
+    if !list.all().any(Part::is_python) {
+        omitted.push("python");
+    }
     for part in &omitted {
         files.remove(&format!("{BOOK_DIR}{part}.md"));
         files.remove(&format!("labs/hints/{part}.toml"));
@@ -96,6 +100,9 @@ fn without_rows_about(omitted: &[&str], text: &str) -> String {
     for line in text.split_inclusive('\n') {
         let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
         let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
+        if line.starts_with("- [") && line.contains("(python.md)") {
+            parts.push("python");
+        }
         if line.contains(FINAL_PROJECT.0) {
             parts.push(FINAL_PROJECT.1);
         }

@@ -14,6 +14,7 @@ mod handouts;
 mod manifests;
 pub mod open;
 pub mod publish;
+pub mod python;
 mod selection;
 mod unreleased;
 mod vendor;
@@ -50,6 +51,8 @@ pub enum Style {
     Guided,
     /// Only the interface; students design the core.
     Open,
+    /// The functions of the guided style, in Python.
+    Python,
 }
 
 /// What an instructor gives to students.
@@ -129,6 +132,24 @@ impl Handout<'_> {
             }
         }
 
+        if self.style == Style::Python && solved.iter().all(|part| part.lab != python::LAST_PART) {
+            let last = list.position(python::LAST_PART).unwrap_or(usize::MAX);
+            let needs_rust = |part: &Part| {
+                part.project().is_none() && list.position(&part.lab).is_ok_and(|other| other > last)
+            };
+            if let Some(part) = self.through.and_then(|lab| list.part(lab))
+                && needs_rust(part)
+            {
+                bail!(
+                    "cannot include {} in the Python style: it needs a Raft in Rust. Add `--solved \
+                     {}` once lab 2 is over",
+                    part.lab,
+                    python::LAST_PART
+                );
+            }
+            included.retain(|part| !needs_rust(part));
+        }
+
         let has_core =
             |part: &&&Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
         if self.style == Style::Open
@@ -164,8 +185,17 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
 
     let mut files = selection::select(&kit, has_store);
     insert_stubs(&mut files, &kit, &list, &contents.solved, handout)?;
-    if handout.style == Style::Open {
-        list = open::convert(&mut files)?;
+    let python_solution = files.remove(student_files::PYTHON_CORE).unwrap_or_default();
+    match handout.style {
+        Style::Guided => {}
+        Style::Open => list = open::convert(&mut files)?,
+        Style::Python => {
+            let solution = String::from_utf8_lossy(&python_solution);
+            let stubs = python::with_stubs(&solution, &contents.solved)?;
+            files.insert(student_files::PYTHON_CORE.to_owned(), stubs.into_bytes());
+            list = python::configure(&mut files)?;
+            python::convert_handouts(&mut files, &list)?;
+        }
     }
 
     let (included, withheld): (Vec<Part>, Vec<Part>) =

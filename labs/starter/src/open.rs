@@ -38,8 +38,7 @@ const HINTS_DIR: &str = "labs/hints/";
 pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let guided_list = StudentFiles::parse(&text(files, student_files::PATH)?)?;
     let open = guided_list.for_open_style();
-    let list = toml_edit::ser::to_string_pretty(&open)?;
-    files.insert(student_files::PATH.to_owned(), format!("{LIST_HEADER}{list}").into_bytes());
+    write_list(files, &open)?;
     let core: Vec<&str> =
         guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
     let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
@@ -55,6 +54,12 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     })?;
     files.insert(OWN_CORE.to_owned(), own_core()?.into_bytes());
     Ok(open)
+}
+
+pub(crate) fn write_list(files: &mut Files, list: &StudentFiles) -> anyhow::Result<()> {
+    let list = toml_edit::ser::to_string_pretty(list)?;
+    files.insert(student_files::PATH.to_owned(), format!("{LIST_HEADER}{list}").into_bytes());
+    Ok(())
 }
 
 /// Returns the students' file with stubs.
@@ -161,23 +166,23 @@ fn without_hints_on(functions: &[String], text: &str) -> anyhow::Result<String> 
     Ok(hints.to_string())
 }
 
-fn text(files: &Files, path: &str) -> anyhow::Result<String> {
+pub(crate) fn text(files: &Files, path: &str) -> anyhow::Result<String> {
     let bytes = files
         .get(path)
-        .with_context(|| format!("the open style requires {path}, which does not exist"))?;
+        .with_context(|| format!("this style requires {path}, which does not exist"))?;
     Ok(String::from_utf8_lossy(bytes).into_owned())
 }
 
 /// Edits a file. `edit` returns `None` if it cannot find the text to replace.
-fn edit_file(
+pub(crate) fn edit_file(
     files: &mut Files,
     path: &str,
     edit: impl FnOnce(&str) -> Option<String>,
 ) -> anyhow::Result<()> {
     let edit = edit(&text(files, path)?).with_context(|| {
         format!(
-            "cannot adapt {path} to the open style, because the text to replace was not found; see \
-             labs/starter/src/open.rs"
+            "cannot adapt {path} to this style, because the text to replace was not found; see \
+             labs/starter/src"
         )
     })?;
     files.insert(path.to_owned(), edit.into_bytes());

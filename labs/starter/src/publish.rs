@@ -5,7 +5,7 @@
 
 use crate::cli::StarterArguments;
 use crate::course::{self, Course};
-use crate::{Handout, generate, vendor};
+use crate::{Handout, Style, generate, python, vendor};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -38,6 +38,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
     let list = StudentFiles::load(&workspace.root)?;
     let solved = handout.parts(&list)?.solved;
+    let has_rust_raft = solved.iter().any(|part| part == python::LAST_PART);
 
     let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
         .map_err(|error| {
@@ -61,6 +62,12 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
             "note: later starters include {} only if `parts` in {} lists it\n",
             part.lab,
             crate::course::PATH
+        );
+    }
+    if handout.style == Style::Python && arguments.through.is_none() && !has_rust_raft {
+        println!(
+            "note: the labs after lab 2 need a Raft in Rust. To hand them out, add `--solved {}`\n",
+            python::LAST_PART
         );
     }
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };

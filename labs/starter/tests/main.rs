@@ -3,6 +3,7 @@
 mod course;
 #[cfg(unix)]
 mod launch;
+mod python;
 mod regions;
 mod standalone;
 mod starter;

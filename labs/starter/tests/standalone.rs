@@ -18,7 +18,7 @@ fn starter(course: Option<&str>, through: Option<&str>, solved: Option<&str>) ->
     generate(course_root(), &handout).expect("the parts exist")
 }
 
-fn text(files: &Files, path: &str) -> String {
+pub(crate) fn text(files: &Files, path: &str) -> String {
     String::from_utf8_lossy(&files[path]).into_owned()
 }
 
@@ -26,7 +26,7 @@ fn is_solved(files: &Files, path: &str) -> bool {
     !text(files, path).contains("not_implemented!")
 }
 
-fn progress(files: &Files) -> String {
+pub(crate) fn progress(files: &Files) -> String {
     let folder = tempfile::tempdir().expect("a temporary directory");
     files::write(files, folder.path()).expect("it is writable");
     let root = folder.path().to_owned();

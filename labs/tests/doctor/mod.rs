@@ -22,6 +22,7 @@ fn healthy_facts() -> Facts {
         disk: Some((PathBuf::from("course/target"), 50 * GIB)),
         settings: Vec::new(),
         git: Some(Ok("git version 2.47.3".to_owned())),
+        python: Some(Some(Ok("Python 3.10.12".to_owned()))),
         location: Location::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
         held_for_review: Vec::new(),
         not_graded: Vec::new(),
@@ -376,4 +377,12 @@ fn the_last_test_program_is_queried() {
     write("target/raftlab/labs/tests/labs/main.rs", "");
     write("target/raftlab/programs/x.json", r#"{"package":"target/raftlab/labs","path":"labs-1"}"#);
     assert!(text().contains("the test program has not been built yet"), "{}", text());
+}
+
+#[test]
+fn a_python_starter_needs_a_recent_python() {
+    for python in [None, Some(Ok("Python 3.9.6".to_owned()))] {
+        let lines = diagnose(&Facts { python: Some(python), ..healthy_facts() });
+        assert!(lines.iter().any(|line| line.name == "python" && line.health == Health::Fail));
+    }
 }

@@ -1,7 +1,7 @@
 //! A server in the program.
 //!
-//! Decision: a copy of a server is made by replaying its inputs, so programs need not be able to
-//! copy one. That makes explorations about twice as slow.
+//! Searches copy servers. A copy shares its original's instance until one of them is stepped. If the
+//! program cannot copy a server, a new one is given the same lines, which is slower.
 
 use crate::audit::{self, Incarnation};
 use crate::exchange::{self, Breach, Exchange, ask};
@@ -16,7 +16,7 @@ use raft::core::{
 use raft::isolated_core::{AnyCore, ExternalCore};
 use scenario::{Abort, Ending, external};
 use serde_json::Value;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
@@ -54,10 +54,11 @@ impl Drop for Instance {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Core {
     incarnation: Incarnation,
-    /// `None` until the server is needed, if this is a copy or has been copied.
-    instance: Cell<Option<Instance>>,
+    /// `None` only before the first line.
+    instance: RefCell<Option<Rc<Instance>>>,
     durability: Durability,
     membership: Membership,
     state: State,
@@ -75,7 +76,7 @@ impl Core {
         }
         let mut core = Core {
             incarnation: Incarnation::new(me, *saved != Saved::default()),
-            instance: Cell::new(None),
+            instance: RefCell::new(None),
             durability: config.durability,
             membership: Membership::of(config.voters.iter().copied()),
             state: wire::INITIAL_STATE,
@@ -201,20 +202,31 @@ impl Core {
             ask(&mut process, Some(id), Line::Stop.to_json())?;
         }
 
-        let instance = match self.instance.take() {
-            Some(instance) if instance.process == process.id => instance,
-            _ => {
-                let id = process::new_id();
-                if let Some(difference) = self.incarnation.replay(&mut process, id)? {
-                    return Err(difference.in_same_process());
-                }
-                Instance { process: process.id, id }
-            }
+        let instance = match self.instance.take().filter(|old| old.process == process.id) {
+            Some(old) if Rc::strong_count(&old) == 1 || matches!(line, Line::Inspect) => old,
+            shared => self.copy_instance(&mut process, shared.as_deref())?,
         };
         let result = ask(&mut process, Some(instance.id), line.to_json())?;
-        self.instance.set(Some(instance));
+        self.instance.replace(Some(instance));
         PROCESS.set(Some(process));
         Ok(result)
+    }
+
+    fn copy_instance(
+        &self,
+        process: &mut Process,
+        original: Option<&Instance>,
+    ) -> Result<Rc<Instance>, Breach> {
+        let id = process::new_id();
+        let mut is_copied = false;
+        if let Some(original) = original.filter(|_| process.can_copy) {
+            let line = Line::Copy { original: original.id }.to_json();
+            is_copied = ask(process, Some(id), line)?.1.error.is_none();
+        }
+        if !is_copied && let Some(difference) = self.incarnation.replay(process, id)? {
+            return Err(difference.in_same_process());
+        }
+        Ok(Rc::new(Instance { process: process.id, id }))
     }
 
     fn inspect(&self) -> Result<Value, Breach> {
@@ -273,16 +285,7 @@ impl AnyCore for Core {
 
 impl ExternalCore for Core {
     fn copy(&self) -> Box<dyn ExternalCore> {
-        Box::new(Core {
-            incarnation: self.incarnation.clone(),
-            // A copy is made to be stepped, and the original often never is.
-            instance: Cell::new(self.instance.take()),
-            durability: self.durability,
-            membership: self.membership.clone(),
-            state: self.state,
-            log: self.log.clone(),
-            fields: self.fields.clone(),
-        })
+        Box::new(self.clone())
     }
 
     fn fingerprint(&self) -> &str {

@@ -90,6 +90,7 @@ pub(crate) fn start_process() -> Result<Process, Breach> {
 
 fn greet(process: &mut Process) -> Result<(), Breach> {
     let (exchange, answer) = ask(process, None, Line::Hello { version: VERSION }.to_json())?;
+    process.can_copy = answer.can_copy;
     match answer.version {
         Some(VERSION) => Ok(()),
         Some(other) => Err(exchange.breach(

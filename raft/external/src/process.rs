@@ -26,6 +26,8 @@ pub(crate) struct Process {
     pub(crate) id: u64,
     /// The test that started it. No other uses it, so it cannot reveal a secret test's inputs.
     test: Option<&'static str>,
+    /// Whether it answers `copy`.
+    pub(crate) can_copy: bool,
     /// The servers that it still has to be told to stop.
     pub(crate) unused_servers: Vec<u64>,
     input: ChildStdin,
@@ -61,6 +63,7 @@ impl Process {
         Ok(Process {
             id: new_id(),
             test: scenario::running(),
+            can_copy: false,
             unused_servers: Vec::new(),
             input: family.program.stdin.take().expect("it is piped"),
             output: BufReader::with_capacity(1 << 16, family.program.stdout.take().expect("piped")),
@@ -77,7 +80,11 @@ impl Process {
     }
 
     pub(crate) fn return_to_pool(self) {
-        let capacity = std::thread::available_parallelism().map_or(1, usize::from) * 2;
+        let capacity = match scenario::external::sample() {
+            // The grader runs one test at a time, and a sandbox uses CPU time even while it waits.
+            scenario::external::Sample::Secret(_) => 1,
+            _ => std::thread::available_parallelism().map_or(1, usize::from) * 2,
+        };
         let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
         pool.push(self);
         let oldest = if pool.len() > capacity { Some(pool.remove(0)) } else { None };

@@ -33,6 +33,7 @@ pub(crate) enum Line {
     Propose { command: Bytes },
     Snapshot { index: Index, data: Bytes },
     Written { term: Term, vote: Option<u8>, last_index: Index, last_term: Term },
+    Copy { original: u64 },
     Inspect,
     Stop,
 }
@@ -42,6 +43,8 @@ pub(crate) enum Line {
 #[serde(deny_unknown_fields, expecting = "a JSON object")]
 pub(crate) struct Answer {
     pub(crate) version: Option<u64>,
+    #[serde(default)]
+    pub(crate) can_copy: bool,
     #[serde(default, deserialize_with = "null_as_empty")]
     pub(crate) effects: Vec<Effect>,
     pub(crate) state: Option<State>,

@@ -3,12 +3,15 @@
 It speaks the protocol in labs/book/src/core-protocol.md on standard input and output.
 """
 
+import gc
 import io
 import json
 import os
+import pickle
 import signal
 import sys
 from binascii import a2b_base64, b2a_base64
+from collections import deque
 from enum import Enum
 from types import FrameType
 from typing import TYPE_CHECKING, Any
@@ -29,6 +32,8 @@ STUDENT_FILE = "raft.py"
 FOLDER = "raft/src/python"
 # Fields with this prefix do not affect what a core does, so explorations ignore them.
 IGNORED_PREFIX = "debug_"
+CONSTANT_FIELDS = {"config", "membership"}
+PLAIN_TYPES = {int, bool, str, type(None)}
 LOOP_CHECK_SECONDS = 0.2
 
 TYPES = {
@@ -109,27 +114,36 @@ def to_json(value: object) -> object:
     raise TypeError(f"an effect contains {value!r}, which is not a type that effects can have")
 
 
-def describe(value: object) -> object:
+def describe(value: Any) -> object:
     """Convert any field to JSON, so that equal values give equal results."""
+    kind = type(value)
+    if kind in PLAIN_TYPES:
+        return value
     if isinstance(value, Enum):
         return value.name
-    if value is None or isinstance(value, (int, str)):
-        return value
-    if isinstance(value, (bytes, bytearray)):
-        return to_json(value)
-    if isinstance(value, dict):
-        return {str(key): describe(item) for key, item in value.items()}
+    if isinstance(value, (list, tuple, deque)):
+        return [describe(item) for item in value]
     if isinstance(value, (set, frozenset)):
         return sorted(map(describe, value), key=repr)
-    if isinstance(value, (list, tuple)):
-        return [describe(item) for item in value]
-    if hasattr(value, "__dict__") and not callable(value):
-        fields = vars(value).items()
-        return {
-            name: describe(item) for name, item in fields if not name.startswith(IGNORED_PREFIX)
-        }
+    if isinstance(value, dict):
+        return {str(key): describe(item) for key, item in value.items()}
+    if isinstance(value, (bytes, bytearray)):
+        return to_json(value)
     # The text of a function contains an address.
-    return getattr(value, "__qualname__", None) or repr(value)
+    if callable(value):
+        return kind.__name__
+
+    if hasattr(value, "__dict__"):
+        fields = vars(value)
+    elif hasattr(kind, "__slots__"):
+        fields = {name: getattr(value, name, None) for name in kind.__slots__}
+    else:
+        return repr(value)
+    return {
+        name: item if type(item) in PLAIN_TYPES else describe(item)
+        for name, item in fields.items()
+        if not name.startswith(IGNORED_PREFIX) and name not in CONSTANT_FIELDS
+    }
 
 
 def describe_error(error: BaseException) -> Json:
@@ -162,9 +176,13 @@ class Program:
     def answer(self, line: Json) -> Json:
         kind = line["type"]
         if kind == "hello":
-            return {"version": VERSION}
+            return {"version": VERSION, "can_copy": True}
         if kind == "stop":
             self.cores.pop(line["id"], None)
+            return {}
+        if kind == "copy":
+            # If a field cannot be pickled, the kit replays the server's lines instead.
+            self.cores[line["id"]] = pickle.loads(pickle.dumps(self.cores[line["original"]]))
             return {}
         if kind == "inspect":
             return {"fields": describe(self.cores[line["id"]])}
@@ -232,6 +250,8 @@ class Program:
 
 def main() -> None:
     program = Program()
+    # An exploration keeps many thousands of servers, which each collection would visit.
+    gc.set_threshold(100_000)
     if sys.platform != "win32":
         signal.signal(signal.SIGVTALRM, program.report_loop)
         signal.setitimer(signal.ITIMER_VIRTUAL, LOOP_CHECK_SECONDS, LOOP_CHECK_SECONDS)

@@ -4,15 +4,18 @@
 
 use crate::runner::cargo_config::CargoConfig;
 use crate::runner::prepared::program_path;
+use crate::runner::python;
 use crate::runner::workshop::{Product, SERVICE};
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
 use labs::error::CliError;
+use labs::student_files::PYTHON_CORE;
 use labs::targets::RESULTS_DIR_VAR;
 use raftlab_cargo::{Failure, target_dir, workspace_of};
+use scenario::external::COMMAND_VAR;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 use toml_edit::{Array, DocumentMut};
 
@@ -73,6 +76,13 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
     writable.extend(
         option_value("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())),
     );
+    let is_unit_test =
+        program.file_name().is_some_and(|name| name.to_string_lossy().starts_with("raft-"));
+    let tests_raft =
+        current_dir.ends_with("raft") && !is_unit_test && option_value("cores").is_none();
+    if tests_raft && root.join(PYTHON_CORE).is_file() {
+        return judge_python(&root, arguments);
+    }
     if let (Some(_), Some(judge)) = (option_value("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
         let mut judge = PathBuf::from(judge);
@@ -84,7 +94,7 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         } else if package == "kvserver" {
             judge = program_path(&folder, SERVICE);
         }
-        return run_directly(&judge, arguments);
+        return run_command(Command::new(judge).args(arguments).env_remove(COMMAND_VAR));
     }
     // The script can be anywhere, so it needs its own read permission.
     let script = option_value("--script").map(PathBuf::from).filter(|script| script.is_file());
@@ -122,12 +132,26 @@ fn is_trusted(program: &Path) -> bool {
     })
 }
 
+/// Runs the judge, which starts the checkout's core in the sandbox.
+fn judge_python(root: &Path, arguments: &[OsString]) -> Result<ExitCode, CliError> {
+    let judge = std::env::var_os(JUDGE_VAR).with_context(|| format!("{JUDGE_VAR} is not set"))?;
+    let sandbox = Sandbox::best().map_err(CliError::usage)?;
+    let limits = Limits { time: RUN_TIMEOUT, ..Limits::RUN };
+    // Only the `chroot` level, which is never the best, needs a folder.
+    let core = python::command(&sandbox, root, limits, Path::new(""))?;
+    run_command(Command::new(judge).args(arguments).env(COMMAND_VAR, core))
+}
+
 fn run_directly(program: &Path, arguments: &[OsString]) -> Result<ExitCode, CliError> {
-    let mut command = std::process::Command::new(program);
-    let status = command.args(arguments).status().map_err(|error| spawn_error(program, &error))?;
+    run_command(Command::new(program).args(arguments))
+}
+
+fn run_command(command: &mut Command) -> Result<ExitCode, CliError> {
+    let status = command.status();
+    let status = status.map_err(|error| spawn_error(command.get_program().as_ref(), &error))?;
     match status.code() {
         Some(code) => Ok(exit_code(code)),
-        None => Err(CliError::failed(Failure::new(&command, status, ""))),
+        None => Err(CliError::failed(Failure::new(command, status, ""))),
     }
 }
 

@@ -55,9 +55,14 @@ impl Match<'_> {
 }
 
 /// Selects the student files from everything that was found, and adds notes about the rest.
-pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
-    let open_style = collector.has_own_core().then(|| student_files.for_open_style());
-    let student_files = open_style.as_ref().unwrap_or(student_files);
+pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
+    let student_files = &if collector.find_python_core() {
+        student_files.for_python_style()
+    } else if collector.has_own_core() {
+        student_files.for_open_style()
+    } else {
+        student_files.clone()
+    };
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
     let all_matches =
         collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));

@@ -160,7 +160,8 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
 pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
     let is_source = |entry: &&Entry| {
         let is_plain = || platforms::parse(&entry.name, false).is_plain();
-        !entry.is_folder && entry.name.to_lowercase().ends_with(".rs") && is_plain()
+        let name = entry.name.to_lowercase();
+        !entry.is_folder && (name.ends_with(".rs") || name == "raft.py") && is_plain()
     };
     let is_student =
         |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();

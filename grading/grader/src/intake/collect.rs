@@ -6,7 +6,8 @@ use super::input::Input;
 use super::names;
 use super::numbered::{self, NumberedAttempts};
 use labs::files::Files;
-use labs::student_files::{OWN_CORE, StudentFiles};
+use labs::graded::source_text;
+use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
@@ -104,7 +105,7 @@ impl Collector {
             student_file_names: student_files
                 .files()
                 .into_iter()
-                .chain([OWN_CORE])
+                .chain([OWN_CORE, PYTHON_CORE])
                 .map(file_name_of)
                 .collect(),
             candidates: Vec::new(),
@@ -131,6 +132,21 @@ impl Collector {
         let is_own_core =
             |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
         self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own_core))
+    }
+
+    /// Removes the files that only have the name of a core in Python, such as a Rust student's
+    /// script. Returns whether a core remains.
+    pub(super) fn find_python_core(&mut self) -> bool {
+        let has_name = |candidate: &Candidate| {
+            let name = candidate.path.last().map(|name| names::canonical_name(name));
+            name.is_some_and(|name| PYTHON_CORE.ends_with(&format!("/{name}")))
+        };
+        self.candidates.retain(|candidate| {
+            !has_name(candidate)
+                || candidate.path.join("/").ends_with(PYTHON_CORE)
+                || source_text::decode(&candidate.bytes).0.contains("raftkit")
+        });
+        self.candidates.iter().any(has_name)
     }
 
     /// Records why a file may be missing.

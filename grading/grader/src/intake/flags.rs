@@ -10,7 +10,7 @@ use super::{Submission, lfs};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use labs::student_files::{OWN_CORE, StudentFiles};
+use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -112,8 +112,11 @@ pub(super) fn in_history(
     }
 
     // The workspace may be in any folder of the repository.
-    let pathspecs =
-        student_files.files().into_iter().chain([OWN_CORE]).map(|path| format!("*{path}"));
+    let pathspecs = student_files
+        .files()
+        .into_iter()
+        .chain([OWN_CORE, PYTHON_CORE])
+        .map(|path| format!("*{path}"));
     let pathspecs: Vec<String> = pathspecs.collect();
     let changes = repository.changes(&repository.commit, &pathspecs);
     let lfs_objects = changes

@@ -22,8 +22,8 @@ pub(super) fn strip_archive_extension(name: &str) -> &str {
 /// `election.rs.txt`.
 pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
-    let name = if name.ends_with(".rs.txt") { &name[..name.len() - 4] } else { &name };
-    let Some(stem) = name.strip_suffix(".rs") else { return name.to_owned() };
+    let without_txt = name.strip_suffix(".txt").unwrap_or(&name);
+    let Some((stem, extension @ ("rs" | "py"))) = without_txt.rsplit_once('.') else { return name };
     let strip_number = |stem: &str, open: &str, close: &str| {
         let (rest, number) = stem.strip_suffix(close)?.rsplit_once(open)?;
         is_number(number).then(|| rest.to_owned())
@@ -31,7 +31,7 @@ pub(super) fn canonical_name(name: &str) -> String {
     let stem = strip_number(stem, " (", ")")
         .or_else(|| strip_number(stem, "-", ""))
         .unwrap_or_else(|| stem.to_owned());
-    format!("{stem}.rs")
+    format!("{stem}.{extension}")
 }
 
 /// Splits a path in an archive into its components, and returns whether it points outside the

@@ -19,7 +19,7 @@ use crate::{commands::checkout, commands::locked, commands::show};
 use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files::{self, Files};
-use labs::student_files::{CORE_DIR, OWN_CORE, Part};
+use labs::student_files::{CORE_DIR, OWN_CORE, PYTHON_CORE, Part};
 use raftlab_cargo::Failure;
 use serde::{Deserialize, Serialize};
 use sheet::Sheet;
@@ -211,6 +211,10 @@ pub(crate) fn submitted_rows(
 fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
     let mut code = store.load_graded_files(&row.student)?;
     let parts = kit.student_files.up_to(part).map_err(CliError::usage)?;
+    if code.contains_key(PYTHON_CORE) && kit.has_python_version(part) {
+        code.retain(|path, _| path == PYTHON_CORE);
+        return Ok(code);
+    }
     code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
     if kit.student_files.part(part).is_some_and(Part::is_core) {
         code.retain(|path, _| path.starts_with(CORE_DIR));

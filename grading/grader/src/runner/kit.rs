@@ -2,11 +2,13 @@
 //! copied, and the reference solution, which must pass first.
 
 use crate::grades::record::is_selected;
+use crate::runner::python;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::fingerprint;
 use labs::graded::RAFT_DIR;
-use labs::student_files::{OWN_CORE, StudentFiles};
+use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use labs::targets::Workspace;
 use scenario::line::Listed;
 use starter::Handout;
@@ -191,14 +193,16 @@ impl Kit {
         }))
     }
 
-    /// Returns the kit to use for these files: this kit, or its open-style version if the
-    /// submission has a student-designed core. The reference solution never replaces such a core.
+    /// Returns the kit to use for these files: this kit, or its version for a core that is
+    /// student-designed or in Python. The reference solution never replaces such a core.
     ///
     /// # Errors
     /// Returns an error if the starter lacks a file that the open style replaces.
     pub fn for_files(&self, files: &Files) -> Result<Kit, CliError> {
         let mut kit = self.clone();
-        if files.contains_key(OWN_CORE) {
+        if files.contains_key(PYTHON_CORE) {
+            kit.student_files = starter::python::configure(&mut kit.starter)?;
+        } else if files.contains_key(OWN_CORE) {
             kit.student_files = starter::open::convert(&mut kit.starter)?;
         }
         Ok(kit)
@@ -238,9 +242,25 @@ impl Kit {
         released.is_some_and(|parts| parts.iter().any(|part| part.lab == lab))
     }
 
+    /// Returns whether a core in Python replaces the files of this part.
+    pub(crate) fn has_python_version(&self, lab: &str) -> bool {
+        self.student_files.for_python_style().owns(lab, PYTHON_CORE)
+    }
+
+    /// Returns the solution in Python. A bundle has only its released parts.
+    pub(crate) fn python_solution(&self) -> anyhow::Result<String> {
+        let text = tracecheck::text::read(self.root.join(PYTHON_CORE));
+        Ok(text.with_context(|| format!("cannot read {PYTHON_CORE}"))?.replace("\r\n", "\n"))
+    }
+
     /// Returns whether a part's files have all functions of the reference solution, ignoring
     /// comments, layout and the functions of other parts.
     pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
+        if let Some(submitted) = files.get(PYTHON_CORE).filter(|_| self.has_python_version(lab)) {
+            let solution = self.python_solution().unwrap_or_default();
+            return python::is_solution(&solution, lab, &String::from_utf8_lossy(submitted));
+        }
+
         let mut comparisons = Vec::new();
         for (path, solution) in
             self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path))

@@ -12,6 +12,7 @@ pub mod hidden;
 pub mod kit;
 pub mod original_tests;
 pub mod prepared;
+pub(crate) mod python;
 pub mod seeds;
 pub mod session;
 pub mod submission;

@@ -116,7 +116,8 @@ impl KitArtifacts {
     /// Returns the program that judges a student's program from outside.
     pub fn judge_for(&self, product: Product<'_>) -> Binary {
         match product {
-            Product::Cores => self.judge.clone(),
+            // The instructor's own setting must not replace the student's core.
+            Product::Cores => self.judge.with_variable(scenario::external::COMMAND_VAR, ""),
             Product::Tests(_) => self.service_judge.clone(),
             Product::Project(_) => {
                 let folder = self.judge.directory();

@@ -12,13 +12,18 @@ use crate::intake::{self, ExtractedFiles, Submission};
 use crate::runner::cores::CoresProcess;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
+use crate::runner::python;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::test_runner;
 use crate::runner::time_budget::{ReferenceTimes, TimeBudget};
 use crate::runner::workshop::{BuildResult, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
+use labs::student_files::PYTHON_CORE;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// How much longer a submission in Python may take.
+const PYTHON_TIME_FACTOR: u32 = 5;
 
 /// The student files of a submission, and what is known about them before the build.
 #[derive(Clone, Debug, Default)]
@@ -195,22 +200,28 @@ impl Grader {
             return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
         }
 
-        let kit = self.kit.for_files(&submission.files)?;
+        // The Rust code of a submission in Python is built in the guided style.
+        let mut files = submission.files.clone();
+        let python_core = files.remove(PYTHON_CORE);
+        let kit = self.kit.for_files(&files)?;
+        if python_core.is_some() {
+            files.extend(self.released_lab2()?);
+        }
+
         let seeded_tests: Vec<(&Test, Seeds)> =
             tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
         let budget = match is_approved {
             true => TimeBudget::unlimited(&self.times),
             false => TimeBudget::new(&self.times, &seeded_tests, workshop.limits.total_time),
         };
+        let is_slow = python_core.is_some() && workshop.limits.total_time.is_none();
+        let budget = if is_slow { budget.extended(PYTHON_TIME_FACTOR) } else { budget };
         let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), on_progress };
 
         // Tests that need a held file are not graded, but the others still run.
-        let (files, held_files) = if is_approved {
-            (submission.files.clone(), BTreeMap::new())
-        } else {
-            labs::graded::split_held(&submission.files)
-        };
+        let (files, held_files) =
+            if is_approved { (files, BTreeMap::new()) } else { labs::graded::split_held(&files) };
         let submission = &SubmittedFiles { files, ..submission.clone() };
 
         let all_tests = tests;
@@ -222,6 +233,12 @@ impl Grader {
                 }
                 None => tests.push(*test),
             }
+        }
+
+        if let Some(source) = &python_core {
+            let python_tests: Vec<&Test> =
+                tests.extract_if(.., |test| kit.has_python_version(&test.part)).collect();
+            self.run_python(context, &python_tests, source, &mut |result| results.record(result))?;
         }
 
         for project in kit.student_files.projects() {
@@ -251,6 +268,45 @@ impl Grader {
             results.by_test.remove(&test.name).unwrap_or_else(missing_result)
         };
         Ok(all_tests.iter().map(result).collect())
+    }
+
+    /// Returns the released Rust files of lab 2, on which a Python student's later labs build.
+    fn released_lab2(&self) -> Result<Files, CliError> {
+        let list = self.kit.student_files.for_python_style();
+        let mut released = self.kit.released_raft(self.solved.as_deref())?;
+        released.retain(|path, _| !list.files().contains(path.as_str()));
+        Ok(released)
+    }
+
+    /// Runs the tests of lab 2 on a core in Python.
+    fn run_python(
+        &self,
+        context: &mut GradingContext<'_>,
+        tests: &[&Test],
+        source: &[u8],
+        on_result: &mut dyn FnMut(TestResult),
+    ) -> Result<(), CliError> {
+        let GradingContext { kit, workshop, budget } = context;
+        let command = match workshop.prepare_python(kit, source) {
+            Ok(command) => command,
+            Err(error) => {
+                let reason = format!("The grader cannot run Python: {error:#}.");
+                for test in tests {
+                    on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
+                }
+                return Ok(());
+            }
+        };
+
+        for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
+            let seeds = self.seeds.for_part(&tests[0].part);
+            let judge = python::judge(&self.artifacts.judge, &command, seeds);
+            let timeout = workshop.limits.idle_timeout * PYTHON_TIME_FACTOR;
+            test_runner::run(&judge, tests, seeds, timeout, budget, |result| {
+                on_result(TestResult { apart: result.status == Status::Failed, ..result });
+            })?;
+        }
+        Ok(())
     }
 
     /// Builds the product from these files, and runs the tests with it.

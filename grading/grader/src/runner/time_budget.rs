@@ -53,6 +53,11 @@ impl<'a> TimeBudget<'a> {
         TimeBudget { reference, limit: None, spent: Duration::ZERO, expected: Duration::ZERO }
     }
 
+    /// Multiplies the limit.
+    pub(crate) fn extended(self, factor: u32) -> TimeBudget<'a> {
+        TimeBudget { limit: self.limit.map(|limit| limit * factor), ..self }
+    }
+
     /// Returns whether a run that started at `started_at` has exceeded the time limit.
     pub fn is_exhausted(&self, started_at: Instant) -> bool {
         self.limit.is_some_and(|limit| self.spent + started_at.elapsed() >= limit)

@@ -12,6 +12,7 @@
 use crate::grades::record::Seeds;
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
+use crate::runner::python;
 use crate::runner::toolchain::Toolchain;
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
@@ -20,6 +21,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::graded::compile::{self, CompileError};
 use labs::graded::lints;
+use labs::student_files::{PYTHON_CORE, PYTHON_DIR};
 use labs::targets::Binary;
 use raftlab_cargo::Failure;
 use serde::{Deserialize, Serialize};
@@ -155,7 +157,12 @@ impl<'a> Product<'a> {
             Product::Tests(packages) => packages.to_vec(),
         };
         let packages = packages.into_iter().flat_map(|name| ["--package", name]);
-        ["--no-run", "--test", "labs"].into_iter().chain(packages).collect()
+        let mut options =
+            Vec::from_iter(["--no-run", "--test", "labs"].into_iter().chain(packages));
+        if self == JUDGE {
+            options.extend(["--features", scenario::external::FEATURE]);
+        }
+        options
     }
 
     /// Returns the profile settings that differ from the starter's.
@@ -404,6 +411,18 @@ impl Workshop {
             }
             retries += 1;
         }
+    }
+
+    /// Copies a core in Python into this workshop, and returns the command that runs it.
+    pub(crate) fn prepare_python(&self, kit: &Kit, source: &[u8]) -> anyhow::Result<String> {
+        let mut files = kit.starter.clone();
+        files.retain(|path, _| path.starts_with(PYTHON_DIR));
+        files.insert(PYTHON_CORE.to_owned(), source.to_vec());
+        let folder = self.empty_folder("python")?;
+        labs::files::write(&files, &folder)?;
+
+        let scratch = self.empty_folder("python-root")?;
+        python::command(&self.sandbox, &folder, self.run_limits(), &scratch)
     }
 
     /// Returns the limits for a student's program.

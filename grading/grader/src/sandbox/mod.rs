@@ -161,6 +161,30 @@ impl Sandbox {
         command
     }
 
+    /// Like [`command`](Sandbox::command), for an interpreter that another program starts many
+    /// times. What the sandbox has to copy for it is copied once, to the empty folder `scratch`.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn reusable_command(
+        &self,
+        job: &Job<'_>,
+        scratch: &Path,
+    ) -> anyhow::Result<Command> {
+        let mut plan = plan::Plan::new(self.level, &self.helper, job);
+        plan.grader = None;
+        if self.level == Level::Chroot {
+            inside::chroot::create_for_interpreter(&mut plan, job.program, scratch)
+                .context("cannot create the interpreter's root directory")?;
+        }
+        let mut command = Command::new(&self.helper);
+        command.args([inside::COMMAND, inside::WATCH_COMMAND, &plan.to_text()]).arg(job.program);
+        Ok(command)
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn reusable_command(&self, job: &Job<'_>, _: &Path) -> anyhow::Result<Command> {
+        Ok(self.command(job))
+    }
+
     /// Returns the command that starts this program. The caller adds its arguments. No limits are
     /// enforced on this platform.
     #[cfg(not(target_os = "linux"))]

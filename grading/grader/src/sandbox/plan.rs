@@ -68,8 +68,9 @@ pub(super) struct Plan {
     pub(super) writable: Vec<PathBuf>,
     /// The `grade` executable.
     pub(super) helper: PathBuf,
-    /// The process ID of the grader. When it exits, the program is killed.
-    pub(super) grader: u32,
+    /// The process ID of the grader. When it exits, the program is killed. `None` for whichever
+    /// process starts the watcher.
+    pub(super) grader: Option<u32>,
     /// The user that the program runs as; `None` for the grader's own.
     pub(super) user: Option<u32>,
     /// The folder that becomes the program's root directory, at the `chroot` level.
@@ -89,7 +90,7 @@ impl Plan {
             readable: job.readable.to_vec(),
             writable: job.writable.to_vec(),
             helper: helper.to_owned(),
-            grader: std::process::id(),
+            grader: Some(std::process::id()),
             user: None,
             root: None,
             other_tasks: None,

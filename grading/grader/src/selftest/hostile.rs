@@ -3,6 +3,7 @@
 use crate::runner::kit::Kit;
 use anyhow::{Context, anyhow};
 use labs::files::Files;
+use labs::student_files::PYTHON_CORE;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -136,6 +137,9 @@ impl HostileSubmission {
     /// Returns an error if the student file or function does not exist.
     pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> anyhow::Result<Files> {
         let mut files = if self.tests.is_empty() { kit.stubs() } else { kit.reference.clone() };
+        if self.file == PYTHON_CORE {
+            files = Files::from([(self.file.clone(), kit.python_solution()?.into_bytes())]);
+        }
         let mut insert = |path: &str, function: &str, code: &str| {
             let bytes = files.get_mut(path);
             let bytes =
@@ -143,11 +147,15 @@ impl HostileSubmission {
             let mut text = String::from_utf8_lossy(bytes).into_owned();
             let position = match function {
                 "" => Some(text.len()),
+                _ if path == PYTHON_CORE => python_body_start(&text, function),
                 _ => body_start(&text, function),
             };
             let position = position
                 .with_context(|| format!("{}: {path} has no function {function}", self.name))?;
-            let code = targets.fill_placeholders(code).replace("@TEST@", test);
+            let mut code = targets.fill_placeholders(code).replace("@TEST@", test);
+            if path == PYTHON_CORE && !function.is_empty() {
+                code = format!("        {}", code.replace('\n', "\n        "));
+            }
             text.insert_str(position, &format!("\n{code}\n"));
             *bytes = text.into_bytes();
             anyhow::Ok(())
@@ -170,4 +178,9 @@ fn body_start(text: &str, function: &str) -> Option<usize> {
         let (signature, _) = text[start..].split_once("{\n")?;
         (!signature.contains(";\n")).then_some(start + signature.len() + 1)
     })
+}
+
+fn python_body_start(text: &str, function: &str) -> Option<usize> {
+    let regions = starter::python::regions(text).ok()?;
+    Some(regions.into_iter().find(|region| region.function == function)?.body.start)
 }

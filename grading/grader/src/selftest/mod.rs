@@ -21,6 +21,7 @@ use hostile::{HostileSubmission, Targets};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::forbidden::find_forbidden;
+use labs::student_files::PYTHON_CORE;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -265,6 +266,10 @@ fn grade_reference(grader: &Grader, workshop: &mut Workshop) -> Result<Outcome, 
     for apart in [false, true] {
         results.extend(grade_files(grader, workshop, &grader.kit.reference, &names, apart)?);
     }
+    let python =
+        Files::from([(PYTHON_CORE.to_owned(), grader.kit.python_solution()?.into_bytes())]);
+    results.extend(grade_files(grader, workshop, &python, &names[..1], true)?);
+
     let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
         is_ok: failure.is_none(),

@@ -48,6 +48,38 @@ fn lab_0_is_expected_only_from_those_who_have_it() {
 }
 
 #[test]
+fn a_core_in_python_replaces_the_rust_files_of_lab_2() {
+    const PYTHON: &str = "raft/src/python/raft.py";
+    let source = b"from raftkit import Core\n";
+    for path in [PYTHON, "raft.py", "lab2/Raft (1).py", "raft.py.txt"] {
+        let extracted = extract_folder(&[(path, source), (ELECTION, CODE)]);
+        assert_eq!(files(&extracted), [PYTHON], "{path}");
+        assert!(!extracted.missing.contains(&ELECTION.to_owned()));
+    }
+
+    let extracted = extract_folder(&[("scripts/raft.py", b"plot()\n"), (ELECTION, CODE)]);
+    assert_eq!(files(&extracted), [ELECTION]);
+}
+
+#[test]
+fn the_released_python_solution_is_recognized_in_any_layout() {
+    use labs::student_files::PYTHON_CORE;
+    let kit = crate::support::kit();
+    let solution = std::fs::read_to_string(kit.root.join(PYTHON_CORE)).expect("it exists");
+    let is_solution = |lab: &str, source: &str| {
+        // After lab 2, a Python student's tree also has the released Rust files.
+        let mut files = kit.reference.clone();
+        files.insert(PYTHON_CORE.to_owned(), source.into());
+        kit.is_solution(lab, &files)
+    };
+
+    let disguised = solution.replace("    ", "\t").replace(")\n", ")  # mine\r\n");
+    assert!(is_solution("lab2a", &disguised) && is_solution("lab2d", &disguised));
+    let own = solution.replace("self.term += 1", "self.term = self.term + 1");
+    assert!(!is_solution("lab2a", &own) && is_solution("lab2b", &own));
+}
+
+#[test]
 fn only_listed_files_are_extracted() {
     let extracted = extract_folder(&[
         (ELECTION, CODE),

@@ -68,6 +68,7 @@ impl StepProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+        mutants::sources::require_rust(&student_files, part)?;
         let paths =
             &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;
         let candidates =

@@ -60,6 +60,12 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
             secrets.extend(long_lines(&blocks).map(|line| (line, origin.clone())));
         }
     }
+    let solution = text(student_files::PYTHON_CORE);
+    for region in crate::python::regions(&solution)? {
+        let lines = long_lines(&solution[region.body]).filter(|line| !line.starts_with('#'));
+        secrets.extend(lines.map(|line| (line, solution_of(region.function))));
+    }
+
     let is_allowed = |path: &str, origin: &str| {
         EQUIVALENT_FUNCTIONS
             .iter()

@@ -11,6 +11,7 @@
 pub mod leaks;
 mod open;
 mod program;
+mod python;
 mod tree;
 
 use crate::cli::CheckArguments;
@@ -38,6 +39,10 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(&course, &list)?;
     if arguments.style == Style::Open {
         open::check(&course, &list, &mut tree, arguments.seeds.get())?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if arguments.style == Style::Python {
+        python::check(&course, &list, &mut tree, arguments.seeds.get())?;
         return Ok(ExitCode::SUCCESS);
     }
     report(|| check_files(&course, &list))?;

@@ -65,7 +65,21 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
 impl Program {
     /// Builds the program from a tree whose regions have these switchable bodies.
     pub(super) fn build(tree: &Tree<'_>) -> Result<Program, CliError> {
-        let mut command = tree.build_command(tree.workspace().build_command()?);
+        Program::build_with(tree, tree.workspace().build_command()?)
+    }
+
+    /// Builds the tests of lab 2 in a Python starter, with the setting that Cargo would give them.
+    pub(super) fn build_for_python(tree: &Tree<'_>) -> Result<Program, CliError> {
+        let Program(suites) =
+            Program::build_with(tree, tree.workspace().build_command_for(["raft"]))?;
+        let command = crate::python::command();
+        let with_core =
+            |suite: &Suite| suite.with_variable(scenario::external::COMMAND_VAR, &command);
+        Ok(Program(suites.iter().map(with_core).collect()))
+    }
+
+    fn build_with(tree: &Tree<'_>, command: std::process::Command) -> Result<Program, CliError> {
+        let mut command = tree.build_command(command);
         command.stderr(Stdio::piped());
         let output = command.output().map_err(cargo::spawn_error)?;
         if !output.status.success() {

@@ -3,9 +3,10 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-if ! command -v cc > /dev/null || ! command -v curl > /dev/null || ! command -v git > /dev/null || [ ! -d /usr/share/zoneinfo ]; then
+if ! command -v cc > /dev/null || ! command -v curl > /dev/null || ! command -v git > /dev/null ||
+  ! command -v python3 > /dev/null || [ ! -d /usr/share/zoneinfo ]; then
   apt-get update
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends build-essential ca-certificates curl git tzdata
+  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends build-essential ca-certificates curl git python3 tzdata
 fi
 if ! command -v cargo > /dev/null; then
   # Install Rust next to the grader, where every user can access it.

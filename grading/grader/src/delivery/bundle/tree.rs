@@ -59,6 +59,12 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
     tree.extend(kit.released_raft(bundle_config.solved.as_deref())?);
+    if let Some(last) = &bundle_config.solved {
+        let solved =
+            Vec::from_iter(kit.student_files.up_to(last)?.iter().map(|part| part.lab.clone()));
+        let released = starter::python::with_stubs(&kit.python_solution()?, &solved)?;
+        tree.insert(labs::student_files::PYTHON_CORE.to_owned(), released.into_bytes());
+    }
     for test in &kit.secret_tests {
         tree.insert(format!("{}/{}", secret::DIR, test.file), test.text.clone().into_bytes());
     }

@@ -20,6 +20,8 @@ const TEMPORARY_PREFIX: &str = "raftlab-root-";
 /// Parts of the C library that a program may need even if the grader does not.
 const OPTIONAL_LIBRARIES: [&str; 5] =
     ["libm.so.6", "libdl.so.2", "libpthread.so.0", "librt.so.1", "libutil.so.1"];
+/// Large folders in Python's library that a core cannot use.
+const UNUSED_FOLDERS: [&str; 3] = ["site-packages", "dist-packages", "test"];
 /// An ordinary file replaces this device, because creating devices needs another privilege.
 const DEV_NULL: &str = "/dev/null";
 
@@ -59,6 +61,25 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
     Ok(temp_dir)
 }
 
+/// Creates a root in `folder` that many starts of a trusted interpreter share, and that none of them
+/// can write to.
+pub(in crate::sandbox) fn create_for_interpreter(
+    plan: &mut Plan,
+    interpreter: &Path,
+    folder: &Path,
+) -> io::Result<()> {
+    let mut setup = plan.clone();
+    setup.readable.extend(libraries(interpreter)?);
+    setup.writable = vec![folder.to_owned()];
+    fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+    create(&mut setup, interpreter)?;
+
+    // As an ordinary file, it would carry state from one start to the next.
+    fs::set_permissions(folder.join(&DEV_NULL[1..]), Permissions::from_mode(0o444))?;
+    plan.root = setup.root;
+    Ok(())
+}
+
 /// Removes a temporary root whose watcher was killed.
 pub(super) fn remove_temporary_root(root: &Path) {
     if root.file_name().is_some_and(|name| name.to_string_lossy().starts_with(TEMPORARY_PREFIX)) {
@@ -67,8 +88,8 @@ pub(super) fn remove_temporary_root(root: &Path) {
     }
 }
 
-/// Returns the dynamic loader and the libraries. The loader is asked about the grader, never about
-/// a student's program.
+/// Returns the dynamic loader and the libraries. The loader is asked about the grader or an
+/// interpreter, never about a student's program.
 fn libraries(helper: &Path) -> io::Result<Vec<PathBuf>> {
     let mut loader = Command::new(helper);
     let output = loader.env_clear().env("LD_TRACE_LOADED_OBJECTS", "1").output()?;
@@ -99,11 +120,16 @@ fn copy(from: &Path, destination: &Path) -> io::Result<()> {
     }
     create_parents(destination)?;
     if !from.is_dir() {
-        return fs::copy(from, destination).map(drop);
+        // Python ignores its compiled library if the times of the sources have changed.
+        fs::copy(from, destination)?;
+        return fs::File::open(destination)?.set_modified(from.metadata()?.modified()?);
     }
     create_folder(destination)?;
     fs::read_dir(from)?.try_for_each(|entry| {
         let name = entry?.file_name();
+        if UNUSED_FOLDERS.iter().any(|unused| name == *unused) || !from.join(&name).exists() {
+            return Ok(());
+        }
         copy(&from.join(&name), &destination.join(&name))
     })
 }

@@ -8,7 +8,7 @@
 
 mod apply;
 mod bubblewrap;
-mod chroot;
+pub(super) mod chroot;
 mod processes;
 mod seccomp;
 mod watch;

@@ -41,6 +41,7 @@ enum StopReason {
 
 /// Starts the program, and returns when all of its processes have exited.
 pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
+    plan.grader.get_or_insert_with(parent_id);
     if plan.level != Level::None && plan.purpose == Purpose::Run && processes::is_root() {
         plan.user = Some(processes::unused_uid());
     } else if plan.level != Level::Full || !processes::counts_by_namespace() {
@@ -53,8 +54,10 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
         (Level::Chroot, Purpose::Run, None) => {
             bail!("changing the root directory and the user requires root. Run as root");
         }
-        (Level::Chroot, Purpose::Run, _) => chroot::create(&mut plan, Path::new(&program[0]))
-            .context("cannot create the program's root directory")?,
+        (Level::Chroot, Purpose::Run, _) if plan.root.is_none() => {
+            chroot::create(&mut plan, Path::new(&program[0]))
+                .context("cannot create the program's root directory")?
+        }
         _ => None,
     };
     let chown_guard = ChownGuard::new(plan.user, &plan.writable)?;
@@ -216,7 +219,7 @@ fn monitor_limits(
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {}
         }
-        if parent_id() != plan.grader {
+        if Some(parent_id()) != plan.grader {
             return Some(StopReason::Abandoned);
         }
         if started_at.elapsed() > plan.limits.time {

@@ -1,0 +1,89 @@
+//! Runs a submission's Python core. The judge starts it in the sandbox whenever it needs a process.
+
+use crate::grades::record::Seeds;
+use crate::sandbox::{Job, Limits, Purpose, Sandbox};
+use anyhow::{Context, bail};
+use labs::student_files::PYTHON_DIR;
+use labs::targets::Binary;
+use scenario::external::{COMMAND_VAR, SAMPLE_VAR};
+use scenario::shell_word;
+use starter::python::{OPTIONS, SERVER};
+use std::hash::{BuildHasher, RandomState};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The system's own comes first, because the sandbox's user cannot read one in a home directory.
+const INTERPRETERS: [&str; 3] = ["/usr/bin/python3", "/usr/local/bin/python3", "python3"];
+/// Prints the interpreter's path and that of its library, if it is recent enough.
+const PROBE: &str = "import os, sys; assert sys.version_info >= (3, 10); \
+                     print(os.path.realpath(sys.executable)); print(os.path.dirname(os.__file__))";
+
+/// Returns the command that runs the core of the workspace at `root` in the sandbox, which may use
+/// the empty folder `scratch`.
+pub(crate) fn command(
+    sandbox: &Sandbox,
+    root: &Path,
+    limits: Limits,
+    scratch: &Path,
+) -> anyhow::Result<String> {
+    let (interpreter, library) = find_interpreter()?;
+    let folder = root.join(PYTHON_DIR);
+    let job = Job {
+        program: &interpreter,
+        directory: &folder,
+        readable: &[folder.clone(), library],
+        writable: &[],
+        // Its answers count as output. The judge limits each of them.
+        limits: Limits { output: u64::MAX / 2, ..limits },
+        purpose: Purpose::Run,
+    };
+    let mut command = sandbox.reusable_command(&job, scratch)?;
+    command.args(OPTIONS).arg(root.join(SERVER));
+
+    let mut words = Vec::new();
+    for word in std::iter::once(command.get_program()).chain(command.get_args()) {
+        words.push(shell_word(&word.to_string_lossy()).into_owned());
+    }
+    Ok(words.join(" "))
+}
+
+fn find_interpreter() -> anyhow::Result<(PathBuf, PathBuf)> {
+    for name in INTERPRETERS {
+        let Ok(output) = Command::new(name).args(["-I", "-S", "-c", PROBE]).output() else {
+            continue;
+        };
+        let text = String::from_utf8(output.stdout).context("Python's path is not UTF-8")?;
+        if let Some((interpreter, library)) = text.trim_end().split_once('\n') {
+            return Ok((interpreter.into(), library.into()));
+        }
+    }
+    bail!("Python 3.10 or later is not installed (Debian, Ubuntu: apt-get install python3)")
+}
+
+/// Returns the judge for the core that `command` starts.
+pub(crate) fn judge(judge: &Binary, command: &str, seeds: Seeds) -> Binary {
+    // A correct core passes with any sample. With secret seeds, a regrade repeats the same one.
+    let secret = if seeds.secret { seeds.first } else { RandomState::new().hash_one(()) };
+    // Without the grader's environment, which the core would inherit.
+    let judge = judge.with_launcher(Vec::new());
+    judge.with_variable(COMMAND_VAR, command).with_variable(SAMPLE_VAR, &secret.to_string())
+}
+
+/// Returns whether a core has all of a part's functions from `solution`, ignoring comments and
+/// layout.
+pub(crate) fn is_solution(solution: &str, lab: &str, submitted: &str) -> bool {
+    let submitted = bare_code(submitted);
+    let mut regions = starter::python::regions(solution).unwrap_or_default();
+    regions.retain(|region| region.lab == lab);
+    !regions.is_empty()
+        && regions.into_iter().all(|region| submitted.contains(&bare_code(&solution[region.body])))
+}
+
+/// Returns code without comments, and without the characters that a formatter changes.
+fn bare_code(text: &str) -> String {
+    let mut code = String::new();
+    for line in text.lines() {
+        code += line.split('#').next().unwrap_or_default();
+    }
+    code.replace(|ch: char| ch.is_whitespace() || "(),;\\'\"".contains(ch), "")
+}

@@ -1,0 +1,289 @@
+//! Runs lab 2 against cores that are other programs: the solution in Python, planted bugs, and
+//! programs that break the protocol.
+
+use labs::targets::{Binary, Request, Seeds, Traces, Workspace};
+use scenario::external::{COMMAND_VAR, FEATURE};
+use scenario::line::{RunLine, RunVerdict};
+use scenario::shell_word;
+use serde::Deserialize;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const FIRST_TEST: &str = "lab2a_01_first_leader";
+
+static PROGRAM: LazyLock<Binary> = LazyLock::new(|| {
+    let workspace = Workspace::current().expect("the test runs in the workspace");
+    let mut command = workspace.build_command_for(["raft"]);
+    let output = command.args(["--features", FEATURE]).output().expect("Cargo starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    workspace.binaries(&String::from_utf8_lossy(&output.stdout)).remove(0)
+});
+
+fn run_with(binary: &Binary, test: &str, seed: u64) -> RunLine {
+    let (names, traces) = (vec![test.to_owned()], Traces::Never);
+    let mut lines = Vec::new();
+    let request = Request { names, seeds: Seeds::Only(seed), jobs: 1, traces };
+    binary.run(&request, |line| lines.push(line)).expect("the test program runs");
+    lines.remove(0)
+}
+
+fn run(core: &str, test: &str) -> RunLine {
+    run_with(&PROGRAM.with_variable(COMMAND_VAR, core), test, 0)
+}
+
+/// Returns a failed run's report without its line breaks.
+fn report(line: &RunLine) -> String {
+    assert_eq!(line.verdict, RunVerdict::Fail, "{:?}", line.report);
+    Vec::from_iter(line.report.as_deref().unwrap_or_default().split_whitespace()).join(" ")
+}
+
+#[track_caller]
+fn assert_report(line: &RunLine, expected: &[&str]) {
+    let report = report(line);
+    for text in expected {
+        assert!(report.contains(text), "`{text}` is not in: {report}");
+    }
+}
+
+/// A copy of the solution in Python.
+struct Python(TempDir);
+
+impl Python {
+    /// Applies each edit, whose old text must occur exactly once in one of the files.
+    fn with_edits(edits: &[(&str, &str)]) -> Python {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let source = testkit::workspace_root().join(labs::student_files::PYTHON_DIR);
+        let mut matches = vec![0; edits.len()];
+        for name in ["raft.py", "raftkit.py", "dispatch.py", "serve.py"] {
+            let mut text = std::fs::read_to_string(source.join(name)).expect("it exists");
+            for ((old, new), count) in edits.iter().zip(&mut matches) {
+                *count += text.matches(old).count();
+                text = text.replace(old, new);
+            }
+            std::fs::write(folder.path().join(name), text).expect("it is writable");
+        }
+        assert!(matches.iter().all(|count| *count == 1), "{edits:?}: {matches:?}");
+        Python(folder)
+    }
+
+    fn command(&self) -> String {
+        let server = self.0.path().join("serve.py");
+        format!("python3 -S -B {}", shell_word(&server.to_string_lossy()))
+    }
+}
+
+fn run_edited(edits: &[(&str, &str)], test: &str) -> RunLine {
+    run(&Python::with_edits(edits).command(), test)
+}
+
+#[test]
+fn the_solution_passes_each_kind_of_test() {
+    let solution = Python::with_edits(&[]);
+    for test in [
+        FIRST_TEST,
+        "lab2a_30_late_replies",
+        "lab2b_05_figure8",
+        "lab2c_13_all_crashes_in_replication",
+        "lab2d_02_snapshot_chunks",
+        "lab2d_16_adversary",
+        "lab2d_19_extremes",
+    ] {
+        let line = run(&solution.command(), test);
+        assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+    }
+}
+
+#[test]
+fn explorations_work_without_copies() {
+    let test = "lab2c_12_all_crashes_in_elections";
+    let line = run_edited(&[(", \"can_copy\": True", "")], test);
+    assert_eq!(line.verdict, RunVerdict::Pass, "{:?}", line.report);
+}
+
+#[test]
+fn lab_4_keeps_the_core_in_rust() {
+    let test = PROGRAM.list().expect("it lists").into_iter().find(|test| test.part == "lab4a");
+    assert_eq!(run("false", &test.expect("lab 4 has tests").name).verdict, RunVerdict::Pass);
+}
+
+#[derive(Deserialize)]
+struct PortedFile {
+    bug: Vec<PortedBug>,
+}
+
+#[derive(Deserialize)]
+struct PortedBug {
+    mutant: String,
+    old: String,
+    new: String,
+    test: String,
+    seed: u64,
+    says: String,
+}
+
+#[test]
+fn ported_bugs_get_the_reports_of_their_originals() {
+    let file: PortedFile = toml_edit::de::from_str(include_str!("ported.toml")).expect("valid");
+    assert!(file.bug.len() >= 20);
+    for PortedBug { mutant, old, new, test, seed, says } in file.bug {
+        assert!(testkit::workspace_root().join(format!("grading/mutants/{mutant}.toml")).is_file());
+        let core = Python::with_edits(&[(&old, &new)]);
+        let line = run_with(&PROGRAM.with_variable(COMMAND_VAR, &core.command()), &test, seed);
+        assert_eq!(line.cause.map(|cause| cause.sentence), Some(says), "{mutant}");
+    }
+}
+
+#[test]
+fn the_order_of_sends_makes_no_difference() {
+    let hash = |edits: &[(&str, &str)]| {
+        let core = Python::with_edits(edits);
+        let binary = PROGRAM.with_variable(COMMAND_VAR, &core.command());
+        let (names, traces) = (vec!["lab2b_01_agree".to_owned()], Traces::Failing { hashes: true });
+        let mut hash = None;
+        let request = Request { names, seeds: Seeds::Only(0), jobs: 1, traces };
+        binary.run(&request, |line| hash = line.hash.filter(|_| line.cause.is_none())).expect("ok");
+        hash.expect("the run passes")
+    };
+    let others = "[server for server in self.voters if server != me]";
+    let shuffled = format!("sorted({others}, key=lambda _: __import__('os').urandom(1))");
+    assert_eq!(hash(&[]), hash(&[(others, &shuffled)]));
+}
+
+#[test]
+fn python_errors_name_their_line_and_prints_are_shown() {
+    let failing = "print('about to fail'); self.votes.ad(sender)\n            self.count_votes";
+    let line = run_edited(
+        &[("self.votes.add(sender)\n            self.count_votes", failing)],
+        FIRST_TEST,
+    );
+    assert_report(
+        &line,
+        &["AttributeError", "raft/src/python/raft.py:", "about to fail", "votes:"],
+    );
+
+    let line = run_edited(&[("IN_FLIGHT = 2", "IN_FLIGHT = = 2")], FIRST_TEST);
+    assert_report(&line, &["SyntaxError", "raft/src/python/raft.py:"]);
+
+    let stub = ("self.votes = {self.me}", "raise NotImplementedError('lab2a: a task')");
+    let report = run_edited(&[stub], "lab2a_23_all_message_orders").report.unwrap_or_default();
+    assert!(report.starts_with("not implemented: lab2a: a task (raft/src/python/raft.py:"));
+}
+
+#[test]
+fn a_breach_of_the_protocol_is_quoted() {
+    let hello = r#"sent {"type":"hello","version":1}"#;
+    assert_report(&run("echo Hello, world", FIRST_TEST), &["other text", hello, "Hello, world"]);
+    assert_report(&run("cat", FIRST_TEST), &["unknown field `type`", hello]);
+    let crash = "sh -c 'echo out of luck >&2; exit 3'";
+    assert_report(&run(crash, FIRST_TEST), &["ended (exit status: 3)", "stderr out of luck"]);
+
+    for (old, new, test, expected) in [
+        ("VERSION = 1", "VERSION = 2", FIRST_TEST, "version 2 of the protocol"),
+        ("\"commit\": core", "\"comit\": core", FIRST_TEST, "unknown field `comit`"),
+        ("\"set_timer\"", "\"setTimer\"", FIRST_TEST, "unknown value `setTimer`"),
+        ("\"term\": core.term", "\"term\": -1", FIRST_TEST, "integer `-1`"),
+        ("out[:0] = changes", "pass", "lab2b_01_agree", "after its `write_log` effects"),
+        (
+            "{\"fields\": describe(self.cores[line[\"id\"]])}",
+            "{}",
+            "lab2a_34_level_state",
+            "`fields`",
+        ),
+        ("\"fields\": describe", "\"field\": describe", "lab2a_23_all_message_orders", "`field`"),
+    ] {
+        assert_report(&run_edited(&[(old, new)], test), &[expected, "sent {", "answer {"]);
+    }
+}
+
+#[test]
+fn a_core_that_cannot_start_is_not_judged() {
+    let line = run("./no-such-core", FIRST_TEST);
+    assert_eq!(line.verdict, RunVerdict::NotJudged);
+    assert!(line.report.is_some_and(|report| report.contains("no-such-core")));
+}
+
+#[test]
+fn loops_and_missing_flushes_are_reported() {
+    let endless = ("self.votes = {self.me}", "while True: pass");
+    let expected = ["used up its CPU time", "\"timer\"", "still running in become_pre_candidate"];
+    assert_report(&run_edited(&[endless], FIRST_TEST), &expected);
+
+    let unflushed = ("answers.flush()", "answers.flush() if program.lines_read < 3 else None");
+    assert_report(&run_edited(&[unflushed], FIRST_TEST), &["went to sleep", "flush its output"]);
+}
+
+#[test]
+fn shared_memory_and_clocks_are_told_apart() {
+    let init = "super().__init__(me, config)";
+    let shared = [
+        ("class Raft(Core):", "class Raft(Core):\n    heard = set()"),
+        (init, "super().__init__(me, config); del self.heard"),
+    ];
+    assert_report(
+        &run_edited(&shared, "lab2a_12_leader_disconnected"),
+        &["first in step", "class attribute", "replayed {"],
+    );
+
+    // This one passes the test itself.
+    let timer = "config.election_timeout_max)";
+    let clock = "config.election_timeout_max - __import__('time').time_ns() // 1000 % 100)";
+    assert_report(
+        &run_edited(&[(timer, clock)], "lab2a_02_votes_once"),
+        &["first in step", "look for a clock"],
+    );
+}
+
+#[test]
+fn a_core_that_grows_fails_unless_the_field_is_for_debugging() {
+    let with_field = |name: &str| {
+        let init = format!("super().__init__(me, config); self.{name} = []");
+        let heard = "self.heard.add(self.me)";
+        let growth = format!("self.{name} += [self.term] * 10; {heard}");
+        let edits = [("super().__init__(me, config)", &*init), (heard, &growth)];
+        run_edited(&edits, "lab2a_34_level_state")
+    };
+    assert_report(&with_field("terms"), &["grew by"]);
+    assert_eq!(with_field("debug_terms").verdict, RunVerdict::Pass);
+}
+
+#[cfg(target_os = "linux")]
+fn await_condition(what: &str, condition: impl Fn() -> bool) {
+    let started = Instant::now();
+    while !condition() {
+        assert!(started.elapsed() < Duration::from_secs(60), "{what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn no_process_outlives_the_test_program() {
+    for is_killed in [false, true] {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let pids = folder.path().join("pids");
+        let core = Python::with_edits(&[]);
+        let rest = if is_killed { "wait".to_owned() } else { core.command() };
+        let script = format!("sleep 600 > /dev/null & echo $$ $! >> {}; {rest}", pids.display());
+
+        let binary = PROGRAM.with_variable(COMMAND_VAR, &format!("sh -c {}", shell_word(&script)));
+        let mut command = binary.command("run");
+        command.args(["--names", FIRST_TEST, "--seed", "0", "--no-traces"]).stdout(Stdio::null());
+        let mut program = command.spawn().expect("it starts");
+        let read_pids = || std::fs::read_to_string(&pids).unwrap_or_default();
+        await_condition("the core starts", || read_pids().ends_with('\n'));
+        if is_killed {
+            program.kill().expect("it is running");
+        }
+        program.wait().expect("it ends");
+
+        for pid in read_pids().split_whitespace() {
+            let status = Path::new("/proc").join(pid).join("status");
+            await_condition("its processes end", || {
+                std::fs::read_to_string(&status).ok().is_none_or(|text| text.contains("zombie"))
+            });
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! `--core COMMAND`, which tests another program as the core of lab 2.
+//!
+//! The option only sets `RAFTLAB_CORE`, which a Python starter sets in `.cargo/config.toml`.
+
+use crate::error::CliError;
+use crate::targets::{RESULTS_DIR_VAR, Workspace};
+use clap::{Arg, ArgMatches};
+use scenario::external::{self, COMMAND_VAR, OPTION_VAR};
+use std::process::{Command, ExitCode};
+
+const OPTION: &str = "core";
+const COMMANDS: [&str; 9] =
+    ["run", "watch", "replay", "stress", "shrink", "soak", "explore", "play", "step"];
+
+/// Adds the option to the commands that run tests.
+pub(crate) fn add_option(mut command: clap::Command) -> clap::Command {
+    let option = Arg::new(OPTION)
+        .long(OPTION)
+        .value_name("COMMAND")
+        .value_parser(clap::builder::NonEmptyStringValueParser::new())
+        .help("Test this program as the core of lab 2; see labs/book/src/core-protocol.md");
+    for name in COMMANDS {
+        command = command.mut_subcommand(name, |subcommand| subcommand.arg(&option));
+    }
+    command
+}
+
+/// Runs this command again with the environment that its option asks for. Returns `None` if that is
+/// not necessary.
+pub fn restart_if_requested(matches: &ArgMatches) -> Option<Result<ExitCode, CliError>> {
+    let core = matches.subcommand()?.1.try_get_one::<String>(OPTION).ok()??;
+    if std::env::var_os(OPTION_VAR).is_some() && external::command() == Some(core) {
+        return None;
+    }
+    Some(restart(core))
+}
+
+fn restart(core: &str) -> Result<ExitCode, CliError> {
+    let error = |error| CliError::failed(format!("cannot start `cargo labs` again: {error}"));
+    let mut command = Command::new(std::env::current_exe().map_err(error)?);
+    command.args(std::env::args_os().skip(1)).env(COMMAND_VAR, core).env(OPTION_VAR, "1");
+    // `progress` must keep showing the results of the starter's own core.
+    if std::env::var_os(RESULTS_DIR_VAR).is_none() {
+        command.env(RESULTS_DIR_VAR, Workspace::current()?.results_directory().join("core"));
+    }
+
+    #[cfg(unix)]
+    return Err(error(std::os::unix::process::CommandExt::exec(&mut command)));
+    #[cfg(not(unix))]
+    Ok(ExitCode::from(command.status().map_err(error)?.code().map_or(1, |code| code as u8)))
+}

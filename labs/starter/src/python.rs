@@ -1,0 +1,154 @@
+//! The Python style: students write lab 2 in one Python file, with the guided style's functions.
+//!
+//! - Choice: the Rust core's stubs stay, as files of the kit.
+//! - Reason: the tests do not compile without them, and later labs need their released solution.
+
+use crate::open::{edit_file, text};
+use labs::files::Files;
+use labs::student_files::{self, PYTHON_CORE, StudentFiles};
+use mutants::sharing::parse_manifest;
+use scenario::external;
+use std::ops::Range;
+use toml_edit::{Array, value};
+
+/// The kit's program that runs the students' file.
+pub const SERVER: &str = "raft/src/python/serve.py";
+/// Without site packages and cached bytecode, so that Python runs what the grader would.
+pub const OPTIONS: [&str; 2] = ["-S", "-B"];
+/// The last part in Python. Later ones need a Raft in Rust.
+pub const LAST_PART: &str = "lab2d";
+
+pub(crate) const CHAPTER: &str = "labs/book/src/python.md";
+const CONFIG: &str = ".cargo/config.toml";
+const RAFT_MANIFEST: &str = "raft/Cargo.toml";
+const NOTICE: &str =
+    "You write this part in Python. [Lab 2 in Python](python.md) says how to read this chapter.";
+/// The Python files that take the place of these Rust files in the book.
+const COUNTERPARTS: [(&[&str], &str); 3] = [
+    (&["election", "replication", "persistence", "snapshot"], PYTHON_CORE),
+    (&["guided"], "raft/src/python/dispatch.py"),
+    (&["message", "log", "config"], "raft/src/python/raftkit.py"),
+];
+
+/// A function that students write.
+#[derive(Debug)]
+pub struct Region<'a> {
+    /// Its part.
+    pub lab: &'a str,
+    /// Its name.
+    pub function: &'a str,
+    /// What the marker says that it must do.
+    pub task: &'a str,
+    /// The bytes of its lines after the docstring.
+    pub body: Range<usize>,
+}
+
+/// Returns the methods below markers such as `# region lab2a: what to do`. Each has a docstring.
+///
+/// # Errors
+/// Returns an error if a marker is not above such a method.
+pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
+    let mut regions = Vec::new();
+    for (start, _) in source.match_indices("\n    # region ") {
+        let Some(region) = region_at(source, start + 1) else {
+            let line = source[..start].lines().count() + 1;
+            anyhow::bail!(
+                "{PYTHON_CORE}:{line}: a marker must be directly above a method with a docstring"
+            );
+        };
+        regions.push(region);
+    }
+    Ok(regions)
+}
+
+fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
+    let (marker, rest) = source[start..].split_once('\n')?;
+    let (lab, task) = marker.strip_prefix("    # region ")?.split_once(": ")?;
+    let (function, rest) = rest.strip_prefix("    def ")?.split_once('(')?;
+    let (_, rest) = rest.split_once(":\n")?;
+    let (_, rest) = rest.strip_prefix("        \"\"\"")?.split_once("\"\"\"\n")?;
+
+    let first = source.len() - rest.len();
+    let mut length = 0;
+    for line in rest.split_inclusive('\n') {
+        if !line.trim().is_empty() && !line.starts_with("        ") {
+            break;
+        }
+        length += line.len();
+    }
+    let end = first + rest[..length].trim_end().len();
+    Some(Region { lab, function, task, body: first..end })
+}
+
+/// Returns the students' file with stubs, except in the `solved` parts.
+///
+/// # Errors
+/// See [`regions`].
+pub fn with_stubs(solution: &str, solved: &[String]) -> anyhow::Result<String> {
+    let solution = solution.replace("\r\n", "\n");
+    let mut source = solution.clone();
+    for Region { lab, function, task, body } in regions(&solution)?.into_iter().rev() {
+        if !solved.iter().any(|part| part == lab) {
+            let message = format!("{lab}: {function}: {task}");
+            source.replace_range(body, &format!("        raise NotImplementedError({message:?})"));
+        }
+    }
+    Ok(source)
+}
+
+/// Returns the command with which a starter runs the students' file.
+pub(crate) fn command() -> String {
+    format!("python3 {} {SERVER}", OPTIONS.join(" "))
+}
+
+/// Makes a guided starter test and grade the Python file. Returns its list of students' files.
+///
+/// # Errors
+/// Returns an error if something that must be changed does not exist.
+pub fn configure(files: &mut Files) -> anyhow::Result<StudentFiles> {
+    let list = StudentFiles::parse(&text(files, student_files::PATH)?)?.for_python_style();
+    crate::open::write_list(files, &list)?;
+
+    let mut config = parse_manifest(files, CONFIG)?;
+    config["env"].or_insert(toml_edit::table())[external::COMMAND_VAR] = value(command());
+    files.insert(CONFIG.to_owned(), config.to_string().into_bytes());
+
+    let mut manifest = parse_manifest(files, RAFT_MANIFEST)?;
+    let (package, feature) = external::FEATURE.split_once('/').expect("it names its package");
+    manifest["dev-dependencies"][package]["features"] = value(Array::from_iter([feature]));
+    files.insert(RAFT_MANIFEST.to_owned(), manifest.to_string().into_bytes());
+    Ok(list)
+}
+
+/// Makes the book refer to the Python files.
+pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow::Result<()> {
+    for part in list.all().filter(|part| part.is_python()) {
+        edit_file(files, &format!("labs/book/src/{}.md", part.lab), |page| {
+            let (title, body) = page.split_once('\n')?;
+            Some(format!("{title}\n\n{NOTICE}\n{body}"))
+        })?;
+    }
+
+    let source = text(files, PYTHON_CORE)?;
+    let line = source.lines().position(|line| line.contains("\"lab2a: on_vote: "));
+    edit_file(files, "labs/book/src/start.md", |page| {
+        let (before, after) = page.split_once("election.rs:")?;
+        let number = line.map_or(1, |line| line + 1);
+        Some(format!("{before}election.rs:{number}{}", after.trim_start_matches(char::is_numeric)))
+    })?;
+
+    let is_handout = |path: &str| {
+        (path.starts_with("labs/book/src/") && path.ends_with(".md") && path != CHAPTER)
+            || path.starts_with("labs/hints/lab2")
+    };
+    for (_, bytes) in files.iter_mut().filter(|(path, _)| is_handout(path)) {
+        let mut page = String::from_utf8_lossy(bytes).into_owned();
+        for (names, counterpart) in COUNTERPARTS {
+            for name in names {
+                page = page.replace(&format!("{}{name}.rs", student_files::CORE_DIR), counterpart);
+            }
+        }
+        *bytes = page.into_bytes();
+    }
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! Tests of the Python style. `check-starter --style python` runs its tests.
+
+use crate::standalone::{progress, text};
+use crate::starter::course_root;
+use labs::files::Files;
+use labs::student_files::{PATH, PYTHON_CORE, StudentFiles};
+use starter::{Handout, Style, generate, python};
+
+fn starter(style: Style, through: Option<&str>, solved: Option<&str>) -> anyhow::Result<Files> {
+    generate(course_root(), &Handout { style, through, solved, ..Handout::default() })
+}
+
+fn solution() -> String {
+    std::fs::read_to_string(course_root().join(PYTHON_CORE)).expect("it exists")
+}
+
+#[test]
+fn it_has_the_functions_and_tasks_of_the_guided_style() -> anyhow::Result<()> {
+    let list = StudentFiles::load(course_root())?;
+    let rust = starter::regions_by_file(&labs::kit_files::read(course_root())?, &list);
+    let rust = rust.expect("the markers are valid").into_values().flatten();
+    let mut rust = Vec::from_iter(rust.filter(|region| region.lab.starts_with("lab2")));
+
+    let solution = solution();
+    for region in python::regions(&solution)? {
+        let twin = rust.extract_if(.., |other| other.function == region.function).next();
+        let twin = twin.expect("Rust has the function too");
+        assert_eq!(twin.lab, region.lab);
+        // Its task names an effect.
+        assert!(twin.description == region.task || region.function == "on_propose", "{region:?}");
+    }
+    assert!(rust.is_empty(), "{rust:?}");
+    Ok(())
+}
+
+#[test]
+fn only_released_solutions_are_included() -> anyhow::Result<()> {
+    for style in [Style::Guided, Style::Open] {
+        let files = starter(style, None, None)?;
+        assert!(!files.contains_key(PYTHON_CORE) && !files.contains_key("labs/book/src/python.md"));
+    }
+
+    let solution = solution();
+    for solved in [None, Some("lab2b")] {
+        let source = text(&starter(Style::Python, None, solved)?, PYTHON_CORE);
+        for region in python::regions(&solution)? {
+            let is_released = solved.is_some_and(|last| region.lab <= last);
+            assert_eq!(source.contains(&solution[region.body]), is_released);
+            assert_eq!(labs::progress::is_stub(&source, region.lab, region.function), !is_released);
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn later_labs_need_the_released_raft() -> anyhow::Result<()> {
+    let last_part = |solved| {
+        let list = StudentFiles::parse(&text(&starter(Style::Python, None, solved)?, PATH))?;
+        anyhow::Ok(list.parts.last().map(|part| part.lab.clone()).unwrap_or_default())
+    };
+    assert_eq!(last_part(None)?, "lab2d");
+    assert_eq!(last_part(Some("lab2d"))?, "lab6c");
+    let error = starter(Style::Python, Some("lab3a"), None).expect_err("it has no Raft in Rust");
+    assert!(error.to_string().contains("--solved lab2d"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn progress_and_the_book_name_the_python_file() -> anyhow::Result<()> {
+    let files = starter(Style::Python, None, Some("lab1"))?;
+    let progress = progress(&files);
+    assert!(progress.contains("0 of 15") && progress.contains(PYTHON_CORE), "{progress}");
+    for page in ["start.md", "lab2a.md", "lab2d.md"] {
+        let page = text(&files, &format!("labs/book/src/{page}"));
+        assert!(page.contains(PYTHON_CORE) && !page.contains("core/election.rs"));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_misplaced_marker_is_an_error() {
+    for source in [
+        "class Raft:\n    # region lab2a: task\n    x = 1\n",
+        "class Raft:\n    # region lab2a: task\n    def f(self):\n        return 1\n",
+    ] {
+        let error = python::regions(source).expect_err("it is invalid").to_string();
+        assert!(error.contains("raft.py:2:"), "{error}");
+    }
+}
+
+#[test]
+fn damaged_files_never_panic() {
+    let solution = solution();
+    let lines: Vec<&str> = solution.split_inclusive('\n').collect();
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..200 {
+        let mut damaged = lines.clone();
+        damaged.truncate(random.usize(1..=lines.len()));
+        damaged.remove(random.usize(..damaged.len()));
+        if let Ok(stubs) = python::with_stubs(&damaged.concat(), &[]) {
+            assert_eq!(stubs.matches("# region").count(), stubs.matches("NotImplemented").count());
+        }
+    }
+}
