@@ -185,7 +185,8 @@ fn a_breach_of_the_protocol_is_quoted() {
         ("\"commit\": core", "\"comit\": core", FIRST_TEST, "unknown field `comit`"),
         ("\"set_timer\"", "\"setTimer\"", FIRST_TEST, "unknown value `setTimer`"),
         ("\"term\": core.term", "\"term\": -1", FIRST_TEST, "integer `-1`"),
-        ("out[:0] = changes", "pass", "lab2b_01_agree", "after its `write_log` effects"),
+        ("out[:0] = changes", "pass", "lab2b_01_agree", "according to its disk and its writes"),
+        ("writes += changes", "pass", "lab2c_03_leaders_disk", "according to its disk and its writes"),
         (
             "{\"fields\": describe(self.cores[line[\"id\"]])}",
             "{}",
@@ -206,13 +207,13 @@ fn a_core_that_cannot_start_is_not_judged() {
 }
 
 #[test]
-fn loops_and_missing_flushes_are_reported() {
+fn loops_and_unfinished_answers_are_reported() {
     let endless = ("self.votes = {self.me}", "while True: pass");
     let expected = ["used up its CPU time", "\"timer\"", "still running in become_pre_candidate"];
     assert_report(&run_edited(&[endless], FIRST_TEST), &expected);
 
-    let unflushed = ("answers.flush()", "answers.flush() if program.lines_read < 3 else None");
-    assert_report(&run_edited(&[unflushed], FIRST_TEST), &["went to sleep", "flush its output"]);
+    let unfinished = ("f\"{text}\\n\"", "(text + '\\n' * (program.lines_read < 3))");
+    assert_report(&run_edited(&[unfinished], FIRST_TEST), &["went to sleep", "flush its output"]);
 }
 
 #[test]

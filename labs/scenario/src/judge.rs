@@ -142,7 +142,8 @@ fn from_expectation(expectation: &Expectation) -> Failure {
         let mut lines = vec![("happened", expectation.sentence.clone())];
         lines.extend(quotes);
         lines.push(("should", expected.clone()));
-        return Failure::new(CauseKind::Expectation, lines, Focus::Nothing);
+        let failure = Failure::new(CauseKind::Expectation, lines, Focus::Nothing);
+        return Failure { loses_data: expectation.loses_data, ..failure };
     }
 
     // Some expectations say what should have happened; others state a fact that makes the outcome

@@ -156,7 +156,11 @@ impl Core {
             (wire::Effect::Apply { index, term, command }, _) => {
                 Effect::Apply { index, term, command: command.0 }
             }
-            (wire::Effect::Restore { snapshot }, _) => Effect::Restore(snapshot.into()),
+            (wire::Effect::Restore { snapshot }, _) => {
+                let snap = Snap::from(snapshot);
+                self.log.compact((snap.index, snap.term));
+                Effect::Restore(snap)
+            }
 
             (wire::Effect::WriteTerm { .. }, _) if !has_disk => return Ok(None),
             (wire::Effect::WriteTerm { term, vote }, _) => {
@@ -177,20 +181,27 @@ impl Core {
         }))
     }
 
-    /// With a disk, a missing write is a bug in Raft, which the judge explains.
+    /// The judge would otherwise describe a log that the server does not have.
     fn check_log(&self, exchange: &Exchange) {
         let reported = (self.state.last_index, self.state.last_term);
         let written = (self.log.last_index(), self.log.last_term());
-        if self.durability == Durability::Assumed && reported != written {
-            let sentence = format!(
-                "{} reports that its log ends at index {} in term {}, but after its `write_log` \
-                 effects, it ends at index {} in term {}.",
-                self.incarnation.me, reported.0, reported.1, written.0, written.1
-            );
-            let expected = "It should start with the saved log, and report every change to it \
-                            with `write_log` in the same step, even without a disk.";
-            exchange.breach(sentence, expected).end_run();
+        if reported == written {
+            return;
         }
+
+        let sentence = format!(
+            "{} reports that its log ends at index {} in term {}, but according to its disk and \
+             its writes, it ends at index {} in term {}.",
+            self.incarnation.me, reported.0, reported.1, written.0, written.1
+        );
+        let expected = "It should start with the saved log and snapshot, and write every change to \
+                        its log in the same step (`write_log`), even in lab 2B.";
+        let loses_data = self.durability == Durability::Real;
+        let mut ending = exchange.breach(sentence, expected).into_ending();
+        if let Ending::Expectation(expectation) = &mut ending {
+            expectation.loses_data = loses_data;
+        }
+        external::end_run(ending)
     }
 
     fn ask(&self, line: &Line) -> Result<(Exchange, Answer), Breach> {

@@ -159,6 +159,8 @@ def describe_error(error: BaseException) -> Json:
 
     if isinstance(error, NotImplementedError):
         return {"message": str(error), "location": location, "not_implemented": True}
+    if isinstance(error, AssertionError) and error.args:
+        return {"message": str(error), "location": location}
     return {"message": f"{type(error).__name__}: {error}".rstrip(": "), "location": location}
 
 

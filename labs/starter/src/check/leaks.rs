@@ -62,7 +62,7 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
     }
     let solution = text(student_files::PYTHON_CORE);
     for region in crate::python::regions(&solution)? {
-        let lines = long_lines(&solution[region.body]).filter(|line| !line.starts_with('#'));
+        let lines = long_lines(&solution[region.body]);
         secrets.extend(lines.map(|line| (line, solution_of(region.function))));
     }
 
@@ -96,5 +96,7 @@ fn long_lines(text: &str) -> impl Iterator<Item = String> + '_ {
     let lines = text.lines().map(str::trim);
     lines
         .filter(|line| line.len() >= MIN_SECRET_LENGTH && !line.starts_with("//"))
+        // Comments in Python, and attributes such as lists of derived traits.
+        .filter(|line| !line.starts_with('#'))
         .map(str::to_owned)
 }

@@ -100,7 +100,7 @@ const SPECIMENS: [Specimen; 10] = [
 
 #[tarpc::service]
 trait Peer {
-    async fn ping(observer: Server, round: u64);
+    async fn knock(observer: Server, round: u64);
 }
 
 #[derive(Clone)]
@@ -110,7 +110,7 @@ struct Actor {
 }
 
 impl Peer for Actor {
-    async fn ping(self, _: Context, observer: Server, round: u64) {
+    async fn knock(self, _: Context, observer: Server, round: u64) {
         let kind = round % ROUNDS_PER_SPECIMEN;
         if kind != PROMPT && kind != SLOW {
             return std::future::pending().await;
@@ -166,7 +166,7 @@ impl Actor {
     async fn call(self, peer: u8, round: u64) {
         let stub = PeerClient::from(self.node.connect(Server(peer)));
         // The script already says what the observer does next.
-        let _ = timeout(Duration::from_millis(100), stub.ping(context(), self.me, round)).await;
+        let _ = timeout(Duration::from_millis(100), stub.knock(context(), self.me, round)).await;
     }
 }
 

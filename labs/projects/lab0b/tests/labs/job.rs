@@ -25,7 +25,7 @@ impl TestJob {
     pub(crate) fn new(sim: &Sim, shape: Shape, keys: &[&str], has_empty_input: bool) -> TestJob {
         let mut random = sim.stream("job");
         let mut inputs = vec![Vec::new(); shape.inputs];
-        let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut groups = BTreeMap::<String, Vec<String>>::new();
         for (input, pairs) in inputs.iter_mut().enumerate() {
             if has_empty_input && input == 1 {
                 continue;
