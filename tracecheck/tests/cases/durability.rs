@@ -132,8 +132,8 @@ pub(super) fn cases() -> Vec<Cases> {
             &["s2#3 the last known state of its disk", "s2#8 the message to s1 is sent"])
         .fail("a reply before its write", acknowledge_before_write(),
             "s2 acknowledged entries up to 2 while its disk had entries only up to 0.",
-            &["s2#3 the last known state of its disk", "s2#6 written after the reply",
-              "s2#7 the message to s1 is sent"])
+            &["s2#3 the last known state of its disk", "s2#5 the core emits its reply",
+              "s2#6 the core emits this write after the reply", "s2#7 the message to s1 is sent"])
         .pass("a snapshot after its sync", install_snapshot(true), 2)
         .pass("a replaced entry after its sync", replace_entry(true), 4)
         .pass("a vote after its sync", after_vote().end(), 2)

@@ -81,9 +81,9 @@ fn result_cases() -> Cases {
                 (1, 2, cas("x", "a", "b"), swapped(true)),
                 (1, 2, cas("x", "a", "b"), swapped(false)),
             ]),
-            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned not \
-             swapped; the first time, as entry 2, the result was swapped.",
-            &["s1#3 executed first", "s1#4 executed"])
+            "s1 returned not swapped for a repeat of c1/2 (`cas x \"a\" -> \"b\"`), as entry \
+             3; the first time, as entry 2, the result was swapped.",
+            &["s1#3 executed first", "s1#4 the repeat"])
         .fail("a repeated compare-and-swap returns ok",
             executed(&[
                 (1, 1, put("x", "a"), done()),
@@ -91,14 +91,14 @@ fn result_cases() -> Cases {
                 (1, 2, cas("x", "a", "b"), done()),
                 (1, 3, get("x"), value("b")),
             ]),
-            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned ok; the \
+            "s1 returned ok for a repeat of c1/2 (`cas x \"a\" -> \"b\"`), as entry 3; the \
              first time, as entry 2, the result was swapped.",
-            &["s1#3 executed first", "s1#4 executed"])
+            &["s1#3 executed first", "s1#4 the repeat"])
         .fail("a repeated put returns unknown",
             executed(&[(1, 1, put("x", "a"), done()), (1, 1, put("x", "a"), KvOutcome::Unknown {})]),
-            "s1 executed c1/1 (`put x = \"a\"`) again, as entry 2, and returned unknown; the first \
+            "s1 returned unknown for a repeat of c1/1 (`put x = \"a\"`), as entry 2; the first \
              time, as entry 1, the result was ok.",
-            &["s1#2 executed first", "s1#3 executed"])
+            &["s1#2 executed first", "s1#3 the repeat"])
         .fail("a failed compare-and-swap succeeds when repeated",
             executed(&[
                 (1, 1, put("x", "a"), done()),
@@ -107,7 +107,7 @@ fn result_cases() -> Cases {
             ]),
             "s1 executed c1/2 (`cas x \"b\" -> \"c\"`) again, as entry 3, and returned swapped; \
              the first time, as entry 2, the result was not swapped.",
-            &["s1#3 executed first", "s1#4 executed"])
+            &["s1#3 executed first", "s1#4 the repeat"])
         .fail("an append is applied twice",
             executed(&[(1, 1, append("x", "a"), done()), (1, 2, get("x"), value("aa"))]),
             "s1 executed entry 2, c1/2 (`get x`), and returned \"aa\", but the correct result at \

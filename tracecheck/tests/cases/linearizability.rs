@@ -70,6 +70,13 @@ let call = put("x", "a");
         .result(2, first, &call, done()).answers(first, &call, 1, failed()).closed();
     let proposed = Script::coordinated().arrives(first, &call, 1).answers(first, &call, 1, failed()).commits((2, 1, 12))
         .executes(1, (2, 12), first, &call, done()).closed();
+    let forgotten = Script::clerk().arrives(first, &call, 1)
+        .each([KvOutcome::Unknown {}, failed(), failed(), failed()], |script, outcome| {
+            script.forward(1, 2, first, &call).result(2, first, &call, outcome).answer_forward(2, 1, first)
+        })
+        .answers(first, &call, 1, failed()).executes(2, (1, 9), first, &call, done()).closed();
+    let lost_then_refused = Script::clerk().arrives(first, &call, 1).executes(1, (1, 9), first, &call, done())
+        .request(first, 1).received(1, first, &call).answers(first, &call, 1, failed()).closed();
     let swap = cas("x", "b", "c");
     let no_effect = Script::clerk().arrives(first, &swap, 1).executes(1, (1, 9), first, &swap, swapped(false))
         .answers(first, &swap, 1, failed()).closed();
@@ -86,5 +93,14 @@ let call = put("x", "a");
             "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but it executed it as \
              entry 2.",
             &["s1#17 \"failed\"", "s1#25 executed nevertheless"])
+        .fail("refusals follow an unknown outcome", forgotten,
+            "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s2 executed it as \
+             entry 1.",
+            &["s1#5 the request", "s1#6 the response: \"unknown\"", "s1#9 the first later refusal",
+              "s1#15 the last refusal", "s1#16 \"failed\"", "s2#18 executed nevertheless"])
+        .fail("a refusal follows a lost response", lost_then_refused,
+            "c1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s1 executed it as \
+             entry 1.",
+            &["c1#3 the request", "s1#4 executed nevertheless", "c1#5 a later refusal", "c1#6 \"failed\""])
         .pass("a failed compare-and-swap had no effect", no_effect, 1)
 }

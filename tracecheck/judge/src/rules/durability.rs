@@ -228,7 +228,8 @@ impl Rule for SyncBeforeSend {
 
         let failure = Failure::new(format!("{server} {text}."), expected)
             .shown_by(disk.at, "the last known state of its disk")
-            .shown_by_all(late_write.map(|at| (at, "written after the reply")))
+            .shown_by_all(late_write.and(answered).map(|at| (at, "the core emits its reply")))
+            .shown_by_all(late_write.map(|at| (at, "the core emits this write after the reply")))
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
     }

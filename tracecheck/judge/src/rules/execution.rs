@@ -181,21 +181,35 @@ impl Execution<'_> {
             let after =
                 restored.filter(|(upto, _)| (first..index).contains(upto)).map(describe_restore);
             let (since, reason) = after.unwrap_or_default();
+            // The write is known to have taken effect again only if a swap that failed the first
+            // time now succeeds, or if a later result reveals it.
+            let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
+            let (repeat, causes) = if has_effect {
+                let repeat = format!(
+                    "executed {op} (`{call_text}`) again{since}, as entry {index}, and returned \
+                     {actual}"
+                );
+                (repeat, "")
+            } else {
+                let repeat = format!(
+                    "returned {actual} for a repeat of {op} (`{call_text}`){since}, as entry \
+                     {index}"
+                );
+                let causes = " It may have returned something other than the stored result, or \
+                              executed the operation again.";
+                (repeat, causes)
+            };
             let failure = Failure::new(
                 format!(
-                    "{server} executed {op} (`{call_text}`) again{since}, as entry {index}, and \
-                     returned {actual}; the first time, as entry {first}, the result was \
+                    "{server} {repeat}; the first time, as entry {first}, the result was \
                      {expected}."
                 ),
                 format!(
                     "{server} should have returned {expected} again without changing any \
-                     data{reason}."
+                     data{reason}.{causes}"
                 ),
             );
             let first = replay.entry(first).map(|first| (first.at, "executed first"));
-            // The write is known to have taken effect again only if a swap that failed the first
-            // time now succeeds, or if a later result reveals it.
-            let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
             return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
 
@@ -335,10 +349,13 @@ impl Executions {
         let failure = failure.or_else(|| execution.check_same_operation(entry?));
         let entry = entry.filter(|_| !cx.clients.is_opaque(execution.call.key()));
         let failure = failure.or_else(|| execution.check_result(entry?, &self.replay));
+        let is_repeat = entry.is_some_and(|entry| entry.op == execution.op && entry.first != index)
+            && !execution.call.is_get();
+        let note = if is_repeat { "the repeat" } else { "executed" };
         report(
             cx,
             execution.server,
-            failure.map(|failure| failure.shown_by(execution.at, "executed")),
+            failure.map(|failure| failure.shown_by(execution.at, note)),
             tally,
         );
     }

@@ -32,15 +32,24 @@ struct Write {
     coordinators: Vec<Node>,
     /// The outcomes other than success that nodes reported.
     reports: Vec<OutcomeReport>,
+    /// The results that servers have sent.
+    results: Vec<(Stamp, KvOutcome)>,
 }
 
 struct SentRequest {
     from: Node,
     to: Node,
     at: Moment,
-    answered: bool,
-    /// Whether the response was that the outcome is unknown.
-    unknown: bool,
+    /// The arrival of the response, and the outcome in it if the trace shows that.
+    response: Option<(Moment, Option<KvOutcome>)>,
+}
+
+impl SentRequest {
+    /// Returns the arrival of the response, if it had this outcome and arrived before the report.
+    fn response_with(&self, outcome: &KvOutcome, report: &OutcomeReport) -> Option<Moment> {
+        let (at, actual) = self.response.as_ref()?;
+        (*at < report.at && actual.as_ref() == Some(outcome)).then_some(*at)
+    }
 }
 
 struct OutcomeReport {
@@ -72,6 +81,7 @@ impl FailedWrites {
                         requests: vec![],
                         coordinators: vec![],
                         reports: vec![],
+                        results: vec![],
                     },
                 );
             }
@@ -84,7 +94,10 @@ impl FailedWrites {
             write.coordinators.push(reporter);
         }
 
-        let requests = &mut write.requests;
+        if let Event::PutResult { outcome, .. } = &record.event {
+            write.results.push((record.at, outcome.clone()));
+        }
+
         match &record.event {
             Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
                 self.open_writes.remove(&op);
@@ -111,29 +124,10 @@ impl FailedWrites {
                 }
             }
             Event::KvSend { kind: KvKind::Request | KvKind::Forward, to, .. } => {
-                requests.push(SentRequest {
-                    from: reporter,
-                    to: *to,
-                    at,
-                    answered: false,
-                    unknown: false,
-                });
-            }
-            Event::KvSend { to, .. } => {
-                let last = write.reports.iter().rfind(|report| report.reporter == reporter);
-                let open_request = requests.iter_mut().find(|request| {
-                    (request.from, request.to) == (*to, reporter) && !request.answered
-                });
-                if let (Some(request), Some(report)) = (open_request, last) {
-                    request.unknown = !report.failed;
-                }
+                write.requests.push(SentRequest { from: reporter, to: *to, at, response: None });
             }
             Event::KvRecv { kind: KvKind::Reply | KvKind::ForwardReply, from, .. } => {
-                if let Some(request) = requests.iter_mut().find(|request| {
-                    (request.from, request.to) == (reporter, *from) && !request.answered
-                }) {
-                    request.answered = true;
-                }
+                write.record_response(*from, at, record.cause);
             }
             _ => return None,
         }
@@ -143,6 +137,21 @@ impl FailedWrites {
 }
 
 impl Write {
+    /// Assigns a response to the latest open request, because a node that sends a request again has
+    /// usually stopped waiting for the earlier ones. `sent` is the record that sent the response.
+    fn record_response(&mut self, from: Node, at: Moment, sent: Option<Stamp>) {
+        let result = self
+            .results
+            .iter()
+            .rfind(|(result, _)| result.node == from && sent.is_none_or(|sent| *result <= sent));
+        let open_request = self.requests.iter_mut().rfind(|request| {
+            (request.from, request.to) == (at.1.node, from) && request.response.is_none()
+        });
+        if let Some(request) = open_request {
+            request.response = Some((at, result.map(|(_, outcome)| outcome.clone())));
+        }
+    }
+
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
@@ -166,8 +175,10 @@ impl Write {
             .or_else(find_server_report)
             .unwrap_or((returned, None));
 
+        let unknown =
+            request.and_then(|request| request.response_with(&KvOutcome::Unknown {}, report));
         let reason = match request {
-            Some(SentRequest { to, answered: true, .. }) => {
+            Some(SentRequest { to, .. }) if unknown.is_some() => {
                 format!("{to} had responded that the outcome is unknown")
             }
             Some(SentRequest { to, .. }) => {
@@ -180,6 +191,13 @@ impl Write {
             None => "a server had accepted the operation".to_owned(),
         };
 
+        let refusals = request.map_or(Vec::new(), |request| self.later_refusals(request, report));
+        let remark = match refusals.len() {
+            0 => "",
+            1 => " The later refusal does not undo that attempt.",
+            _ => " The later refusals do not undo that attempt.",
+        };
+
         let reporter = report.reporter;
         let call = ellipsize(&self.call.to_string(), 60);
         let executor =
@@ -189,11 +207,19 @@ impl Write {
                 "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} \
                  executed it as entry {index}."
             ),
-            format!("{reporter} should have reported that the outcome is unknown: {reason}."),
+            format!(
+                "{reporter} should have reported that the outcome is unknown: {reason}.{remark}"
+            ),
         );
 
         let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
         witnesses.extend(request.map(|request| (request.at, "the request")));
+        witnesses.extend(unknown.map(|at| (at, "the response: \"unknown\"")));
+        if let [first, .., _] = refusals[..] {
+            witnesses.push((first, "the first later refusal"));
+        }
+        let note = if refusals.len() > 1 { "the last refusal" } else { "a later refusal" };
+        witnesses.extend(refusals.last().map(|at| (*at, note)));
         sort_short(&mut witnesses);
         Some(failure.shown_by_all(witnesses.into_iter().map(|((_, at), note)| (at, note))))
     }
@@ -205,6 +231,18 @@ impl Write {
             .requests
             .iter()
             .filter(|request| request.from == report.reporter && request.at < report.at);
-        request.find(|request| !request.answered || request.unknown)
+        request.find(|request| {
+            request.response.as_ref().is_none_or(|(at, _)| *at > report.at)
+                || request.response_with(&KvOutcome::Unknown {}, report).is_some()
+        })
+    }
+
+    /// Returns the refusals that the reporter received for its attempts after this one.
+    fn later_refusals(&self, request: &SentRequest, report: &OutcomeReport) -> Vec<Moment> {
+        self.requests
+            .iter()
+            .filter(|later| later.from == request.from && later.at > request.at)
+            .filter_map(|later| later.response_with(&KvOutcome::Failed {}, report))
+            .collect()
     }
 }

@@ -100,12 +100,13 @@ impl Rule for LeaderCommits {
         let quorum = pluralize(required.into(), "server");
 
         let failure = if entry_term == term {
+            let place = if cx.real_disks { " on disk" } else { "" };
             Failure::new(
                 format!(
                     "{server} committed entry {index} in term {term} when {holders} had \
                      it{voter_list}; a quorum is {required}."
                 ),
-                format!("{server} should have waited until {quorum} had the entry on disk."),
+                format!("{server} should have waited until {quorum} had the entry{place}."),
             )
         } else {
             Failure::new(
