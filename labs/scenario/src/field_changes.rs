@@ -27,6 +27,7 @@ pub(crate) fn render(step: &StepFields) -> String {
     let mut out = String::new();
     append_row(&mut out, "fields", &caption);
     let name = parse(input).filter(|input| input.open == '{').map_or("", |input| input.name);
+    let sender = fields(input).into_iter().find(|(name, _)| *name == "from").map(|field| field.1);
     let input = format!("input: {name} {}", shorten(input)).replace("  ", " ");
     append_row(&mut out, "", &truncate(&input, MAX_ROW_CHARS));
 
@@ -34,7 +35,7 @@ pub(crate) fn render(step: &StepFields) -> String {
     let after = fields(after.as_ref().unwrap_or(before));
     let mut unchanged = Vec::new();
     for ((name, old), (_, new)) in fields(before).into_iter().zip(after) {
-        let text = format!("{name}: {}", compare(old, new));
+        let text = format!("{name}: {}", compare(old, new, sender));
         if old != new {
             append_marked_row(&mut out, &truncate(&text, MAX_ROW_CHARS));
         } else if !initial.contains(&(name, old)) {
@@ -47,12 +48,13 @@ pub(crate) fn render(step: &StepFields) -> String {
     out
 }
 
-/// Returns a value with `old → new` in each place that has changed.
-fn compare(old: &str, new: &str) -> String {
-    if old == new {
+/// Returns a value with `old → new` in each place that has changed. `sender` is the server that
+/// the step's input came from.
+fn compare(old: &str, new: &str, sender: Option<&str>) -> String {
+    let (old_fields, new_fields) = (fields(old), fields(new));
+    if old == new && old_fields.iter().all(|(name, _)| Some(*name) != sender) {
         return shorten(new);
     }
-    let (old_fields, new_fields) = (fields(old), fields(new));
     let has_same_shape = !old_fields.is_empty()
         && parse(old).map(|value| value.name) == parse(new).map(|value| value.name)
         && old_fields.iter().map(|field| field.0).eq(new_fields.iter().map(|field| field.0));
@@ -62,12 +64,13 @@ fn compare(old: &str, new: &str) -> String {
 
     let mut parts = Vec::new();
     for ((name, old), (_, new)) in old_fields.into_iter().zip(new_fields) {
-        // A map can have a struct for each server. Those that have not changed are abbreviated.
+        // A map can have a struct for each server. Those that have not changed are abbreviated,
+        // except for the sender's.
         let value = match fields(old)[..] {
-            [(first, value), _, _, ..] if old == new => {
+            [(first, value), _, _, ..] if old == new && Some(name) != sender => {
                 format!("{{{first}: {}, …}}", shorten(value))
             }
-            _ => compare(old, new),
+            _ => compare(old, new, sender),
         };
         parts.push(format!("{name}: {value}"));
     }

@@ -13,6 +13,8 @@ use tracecheck_schema::{Event, KvKind, Node, Op, Record, Server};
 const MAX_CALL_CHARS: usize = 50;
 /// Maximum number of events after the request's arrival.
 const MAX_EVENTS: usize = 4;
+/// Maximum number of a client's messages that are shown.
+const MAX_MESSAGES: usize = 6;
 
 /// If the failure is about a request without an answer, adds the request and its events.
 pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
@@ -35,8 +37,14 @@ pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
         ];
         witnesses.extend(later_events(records, arrival, op));
         failure.focus = Focus::Request(witnesses);
+    } else if failure.kind == CauseKind::Expectation {
+        let (attempts, messages) = describe_attempts(records, invoked, op);
+        text += &format!(" {attempts}");
+        let invocation = Witness { at: invoked.at, note: "not returned".to_owned() };
+        failure.focus = Focus::Request([vec![invocation], messages].concat());
     } else {
-        text += " Its client has not returned, and no server owes it an answer.";
+        let (attempts, _) = describe_attempts(records, invoked, op);
+        text += &format!(" It has not returned, and no server owes it an answer. {attempts}");
     }
     failure.lines.push(("request", text));
     failure
@@ -47,6 +55,9 @@ fn find_request(records: &[Record], failure: &Failure) -> Option<(Op, Option<usi
     match (failure.kind, failure.witnesses()) {
         (CauseKind::Expectation, Some([witness])) => {
             let arrival = records.iter().rposition(|record| record.at == witness.at)?;
+            if let Some(op) = waiting_op(records, arrival) {
+                return Some((op, None));
+            }
             let op = arriving_op(&records[arrival])?;
             is_unanswered(records, arrival, op).then_some((op, Some(arrival)))
         }
@@ -60,6 +71,71 @@ fn find_request(records: &[Record], failure: &Failure) -> Option<(Op, Option<usi
         }
         _ => None,
     }
+}
+
+/// If this is the last record of a client, returns the operation that the client has not finished.
+fn waiting_op(records: &[Record], position: usize) -> Option<Op> {
+    let client = records[position].at.node;
+    let mut own_records = records.iter().rev().filter(|record| record.at.node == client).peekable();
+    if !matches!(client, Node::Client(_)) || own_records.peek()?.at != records[position].at {
+        return None;
+    }
+    let is_boundary =
+        |record: &&Record| matches!(record.event, Event::Invoke { .. } | Event::Return { .. });
+    match own_records.find(is_boundary)?.event {
+        Event::Invoke { op, .. } => Some(op),
+        _ => None,
+    }
+}
+
+/// Describes a client's attempts, so that a long attempt, a long pause and endless retries look
+/// different. Also returns its last messages.
+fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, Vec<Witness>) {
+    let client = invoked.at.node;
+    let mut messages: Vec<Witness> = Vec::new();
+    let mut count = 0;
+    let mut last_attempt = None;
+    let mut response_ns = None;
+    for record in records.iter().filter(|record| record.at.node == client) {
+        match record.event {
+            Event::KvSend { op: other, to, .. } if other == op => {
+                count += 1;
+                last_attempt = Some((messages.len(), to, record.t_ns));
+                response_ns = None;
+            }
+            Event::KvRecv { op: other, .. } if other == op => response_ns = Some(record.t_ns),
+            _ => continue,
+        }
+        messages.push(Witness { at: record.at, note: String::new() });
+    }
+    let Some((position, server, sent_ns)) = last_attempt else {
+        return (format!("{client} has made no attempt since."), messages);
+    };
+
+    let attempt = match count {
+        1 => format!("{client} sent its only attempt to {server} at {}", seconds(sent_ns)),
+        _ => format!(
+            "{client} sent the last of {count} attempts to {server} at {}",
+            seconds(sent_ns)
+        ),
+    };
+    let end_ns = records.last().map_or(sent_ns, |record| record.t_ns);
+    let silence = seconds(end_ns.saturating_sub(response_ns.unwrap_or(sent_ns)));
+    let text = match response_ns {
+        Some(response_ns) => format!(
+            "{attempt}, and got a response at {}. It has made no attempt in the {silence} since.",
+            seconds(response_ns)
+        ),
+        None => {
+            format!("{attempt}. In the {silence} since, it has had no response and not retried.")
+        }
+    };
+
+    messages[position].note = "the last attempt".to_owned();
+    if let Some(response) = messages[position + 1..].last_mut() {
+        response.note = "the last response".to_owned();
+    }
+    (text, messages.split_off(messages.len().saturating_sub(MAX_MESSAGES)))
 }
 
 fn oldest_pending_op(records: &[Record]) -> Option<Op> {

@@ -34,6 +34,7 @@ pub fn render(root: &Path, mut failures: Vec<&RunLine>) -> String {
         failures.into_iter().partition(|run| run.key == first.key);
 
     let mut out = match alike.len() {
+        2 if others.is_empty() => "Both failures are alike".to_owned(),
         _ if others.is_empty() => format!("All {count} failures are alike"),
         1 => format!("{count} tests failed"),
         alike => format!("{count} tests failed, {alike} of them alike"),

@@ -14,6 +14,7 @@ tests! {
     a_panic_in_a_library_names_its_caller,
     the_failing_step_shows_its_fields,
     a_request_without_an_answer_shows_what_stranded_it,
+    a_waiting_client_shows_its_last_attempt,
     an_expectation_shows_its_witness,
     kit_panics_are_reported_as_kit_bugs,
     irreproducible_runs_show_the_difference,
@@ -107,11 +108,14 @@ fn a_panic_in_a_library_names_its_caller() {
 
 /// Returns the reports of a scenario in [`suite`] for the seeds 0 and 1.
 fn both_reports(scenario: &str) -> [String; 2] {
-    ["0", "1"].map(|seed| {
-        let arguments = ["--raftlab", "run", "--names", scenario, "--seed", seed];
-        let output = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "reports")], temp_dir().path());
-        reported_runs(&output).remove(0).report.unwrap_or_default()
-    })
+    [0, 1].map(|seed| suite_report(scenario, seed))
+}
+
+/// Returns the report of a scenario in [`suite`].
+fn suite_report(scenario: &str, seed: u64) -> String {
+    let arguments = ["--raftlab", "run", "--names", scenario, "--seed", &seed.to_string()];
+    let output = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "reports")], temp_dir().path());
+    reported_runs(&output).remove(0).report.unwrap_or_default()
 }
 
 fn the_failing_step_shows_its_fields() {
@@ -140,6 +144,19 @@ fn a_request_without_an_answer_shows_what_stranded_it() {
         ] {
             assert_contains(&join_lines(&report), part);
         }
+    }
+}
+
+fn a_waiting_client_shows_its_last_attempt() {
+    for (messages, sentence, note) in [
+        (0, "c1 has made no attempt since.", "^ not returned"),
+        (1, "its only attempt to s1 at 0.100 s. In the 1.900 s since, it", "^ the last attempt"),
+        (2, "a response at 0.200 s. It has made no attempt in the 1.800 s", "^ the last response"),
+        (19, "the last of 10 attempts to s1 at 1.900 s. In the 0.100 s", "^ the last attempt"),
+    ] {
+        let report = join_lines(&suite_report("lab3a_02_waiting", messages));
+        assert_contains(&report, sentence);
+        assert_contains(&report, note);
     }
 }
 

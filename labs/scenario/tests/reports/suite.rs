@@ -11,7 +11,11 @@ use tracecheck_schema::{Event, KvCall, KvKind, Node, Op, Record, Server, Stamp, 
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, run| Scenario { rules: &[], ..crate::fake::scenario(name, run) };
-    vec![scenario("lab2a_01_fields", steps), scenario("lab3a_01_stranded", stranded)]
+    vec![
+        scenario("lab2a_01_fields", steps),
+        scenario("lab3a_01_stranded", stranded),
+        scenario("lab3a_02_waiting", waiting),
+    ]
 }
 
 #[derive(Debug)]
@@ -109,4 +113,30 @@ fn stranded(seed: u64) -> Run {
     };
     // The judge would reject this abridged trace.
     Run { records: trace.records, ..Run::from_records(header("stranded", seed), vec![], ending) }
+}
+
+/// c1 has not returned after 2 s. The seed is the number of messages that it has sent and received,
+/// one every 100 ms.
+fn waiting(seed: u64) -> Run {
+    let op = Op { client_id: 1, op_id: 7 };
+    let invocation = Event::Invoke { op, call: Box::new(KvCall::Get { key: "k".into() }) };
+    let attempt = [
+        Event::KvSend { kind: KvKind::Request, to: S1.into(), op },
+        Event::KvRecv { kind: KvKind::Reply, from: S1.into(), op },
+    ];
+    let events = [invocation].into_iter().chain(attempt.into_iter().cycle().take(seed as usize));
+    let record = |node, seq, t_ns, event| {
+        let at = Stamp { node, inc: 1, seq };
+        Record { at, t_ns, event, state: None, cause: None, clock: None }
+    };
+    let mut records = Vec::new();
+    for (number, event) in (0..).zip(events) {
+        records.push(record(Node::Client(1), number + 1, number * 100_000_000, event));
+    }
+
+    let witness = Witness { at: records[seed as usize].at, note: "its last event".to_owned() };
+    let end = Event::RunEnd { records: seed + 1, completed: false };
+    records.push(record(Node::Run, 1, 2_000_000_000, end));
+    let ending = Ending::Expectation(unmet("§8", "c1 waits.", "It should not.", vec![witness]));
+    Run { records, ..Run::from_records(header("waiting", seed), vec![], ending) }
 }
