@@ -5,15 +5,18 @@ use crate::harness::simulate_without_servers;
 use crate::record;
 use crate::script::{Script, play};
 use crate::setup::Setup;
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use labrpc::schema::{Kind, KitEvent};
 use raft::core::{
     AppendArgs, AppendReply, Core, Entry, Input, InstallArgs, InstallReply, Log, Rep, Req, Saved,
     Server, TimeoutArgs,
 };
 use raft::observe::{Observer, Step};
+use raft_explore::language::message::Topic;
+use raft_explore::language::step::Step as ScriptStep;
 use raft_tables::LastExchange;
-use scenario::Ending;
+use scenario::{Ending, Expectation};
+use std::collections::BTreeMap;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -28,6 +31,13 @@ pub(super) const TESTS: &[(&str, Test)] = &[
         "a_scripted_leader_continues_after_a_rejection",
         a_scripted_leader_continues_after_a_rejection,
     ),
+    (
+        "a_scripted_leader_retries_its_newest_snapshot",
+        a_scripted_leader_retries_its_newest_snapshot,
+    ),
+    ("no_script_waits_for_a_replaced_snapshot", no_script_waits_for_a_replaced_snapshot),
+    ("a_stalled_transfer_is_reported_as_such", a_stalled_transfer_is_reported_as_such),
+    ("a_failure_after_a_restart_marks_it", a_failure_after_a_restart_marks_it),
     ("an_unanswered_request_is_recorded", an_unanswered_request_is_recorded),
     ("elect_and_settle_work_with_a_disk", elect_and_settle_work_with_a_disk),
     ("a_failing_script_names_its_line", a_failing_script_names_its_line),
@@ -181,6 +191,87 @@ fn a_scripted_leader_continues_after_a_rejection() -> anyhow::Result<()> {
         );
         let run = play("kit_retried", "§5.3", None, &text);
         ensure!(matches!(run.ending, Ending::Completed), "{rejected}: {:?}", run.ending);
+    }
+    Ok(())
+}
+
+/// Plays these steps with s1 as the only real server, and returns the expectation that fails.
+fn play_until_failure(steps: &str) -> anyhow::Result<Expectation> {
+    let text = format!("durable\nautosync\nreplicate\nservers s1 s2 s3\nreal s1\n{steps}\n");
+    match play("kit_failing", "§7", None, &text).ending {
+        Ending::Expectation(expectation) => Ok(expectation),
+        ending => bail!("{steps}: {ending:?}"),
+    }
+}
+
+fn a_scripted_leader_retries_its_newest_snapshot() -> anyhow::Result<()> {
+    let failure = play_until_failure(
+        "cut s1\nask s2->s1 install term=1 log=6:1 data=abc done\nheal\n\
+         ask s2->s1 install term=1 log=5:1 data=a\nretry s2->s1\nexpect s1 snapshot=0",
+    )?;
+    ensure!(failure.sentence.contains("covers the entries up to 6"), "{failure:?}");
+    Ok(())
+}
+
+/// A follower may ignore a snapshot once the same leader has sent a newer one in the same term.
+fn no_script_waits_for_a_replaced_snapshot() -> anyhow::Result<()> {
+    let folder = raftlab_cargo::workspace_root().join("raft/tests/labs/scripts");
+    for file in fs::read_dir(folder)?.flatten().filter(|file| file.path().is_file()) {
+        let mut newest = BTreeMap::new();
+        let mut is_replaced = false;
+        for line in Script::parse(&fs::read_to_string(file.path())?)?.steps {
+            match &line.step {
+                ScriptStep::Ask(ask) if ask.link.topic == Some(Topic::Install) => {
+                    let newest = newest.entry(ask.term).or_insert(0);
+                    is_replaced = ask.last.0 < *newest;
+                    *newest = ask.last.0.max(*newest);
+                }
+                ScriptStep::Ask(_) => is_replaced = false,
+                ScriptStep::Retry(_) | ScriptStep::ExpectAnswer { granted: true, .. } => ensure!(
+                    !is_replaced,
+                    "{}:{}: the leader has replaced this snapshot",
+                    file.file_name().display(),
+                    line.number
+                ),
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The leader lacks the middle chunk, so even a correct follower never finishes.
+fn a_stalled_transfer_is_reported_as_such() -> anyhow::Result<()> {
+    let start = "ask s2->s1 install term=1 log=5:1 data=abc\n\
+                 ask s2->s1 install term=1 log=5:1 data=xyz offset=6 done\nretry s2->s1";
+    for (steps, is_stalled) in [
+        ("expect s1 commit=5", true),
+        ("expect s1->s2 accepted", true),
+        ("expect s1 term=2", false),
+        ("ask s2->s1 append term=1\nexpect s1 commit=5", false),
+    ] {
+        let failure = play_until_failure(&format!("{start}\n{steps}"))?;
+        let sentence = failure.sentence;
+        let blames_transfer = sentence.starts_with("The transfer of s2's snapshot up to 5 to s1");
+        ensure!(blames_transfer == is_stalled, "{steps}: {sentence}");
+    }
+    Ok(())
+}
+
+fn a_failure_after_a_restart_marks_it() -> anyhow::Result<()> {
+    for (steps, start, notes) in [
+        ("", "s1 is in term 1", &["here"][..]),
+        ("crash s1\nrestart s1\n", "Right after its restart, s1 is in term 1", &["the restart"]),
+        (
+            "crash s1\nrestart s1\nask s2->s1 append term=1\n",
+            "One step after its restart, s1 is in term 1",
+            &["the restart", "its last event"],
+        ),
+    ] {
+        let failure =
+            play_until_failure(&format!("ask s2->s1 append term=1\n{steps}expect s1 term=2"))?;
+        let actual_notes = Vec::from_iter(failure.witnesses.iter().map(|witness| &witness.note));
+        ensure!(failure.sentence.starts_with(start) && actual_notes == notes, "{failure:?}");
     }
     Ok(())
 }

@@ -4,8 +4,10 @@ use super::message::Message;
 use super::mismatch::Mismatch;
 use super::step::{Expected, Selector};
 use super::world::World;
+use labrpc::schema::Stamp;
 use raft::core::{Index, Rep, Req, Server, Term};
 use scenario::{Expectation, ScenarioResult, unmet};
+use tracecheck::Witness;
 
 impl World {
     pub(super) fn expect_server(
@@ -15,10 +17,39 @@ impl World {
         reason: &str,
     ) -> ScenarioResult {
         let Some(mismatch) = self.mismatch(server, expected) else { return Ok(()) };
-        let Mismatch { actual, expected, claims_too_much } = mismatch;
-        let unmet =
-            self.unmet(actual, if reason.is_empty() { &expected } else { reason }, server, "here");
+        let Mismatch { actual, expected: default_reason, claims_too_much } = mismatch;
+        let is_about_log = expected.log.is_some()
+            || expected.last.or(expected.commit).or(expected.snapshot).is_some();
+        if is_about_log
+            && !claims_too_much
+            && let Some(unmet) = self.explain_stalled_transfer(server)
+        {
+            return Err(unmet);
+        }
+
+        let reason = if reason.is_empty() { &default_reason } else { reason };
+        let unmet = self.mention_restart(server, self.unmet(actual, reason, server, "here"));
         Err(if claims_too_much { unmet.losing_data() } else { unmet })
+    }
+
+    /// If the server has restarted, says so and marks the restart, because the wrong state may come
+    /// from its recovery and not from its last step.
+    fn mention_restart(&self, server: Server, mut unmet: Expectation) -> Expectation {
+        let Some(real) = self.real.get(&server) else { return unmet };
+        let Some(last) = unmet.witnesses.pop_if(|witness| witness.at.inc > 1) else { return unmet };
+
+        let when = match real.step_count {
+            0 => "Right after its restart".to_owned(),
+            1 => "One step after its restart".to_owned(),
+            count => format!("{count} steps after its restart"),
+        };
+        unmet.sentence = format!("{when}, {}", unmet.sentence);
+        let at = Stamp { seq: 1, ..last.at };
+        unmet.witnesses.push(Witness { at, note: "the restart".to_owned() });
+        if real.step_count > 0 {
+            unmet.witnesses.push(Witness { note: "its last event".to_owned(), ..last });
+        }
+        unmet
     }
 
     pub(super) fn expect_answer(
@@ -52,6 +83,9 @@ impl World {
         }
         if did_grant == granted {
             return Ok(());
+        }
+        if granted && let Some(unmet) = self.explain_stalled_transfer(link.from) {
+            return Err(unmet);
         }
         let is_vote_reply = matches!(last_reply, Some(Rep::PreVote(_) | Rep::Vote(_)));
         let (actual, expected_verb) = match (did_grant, is_vote_reply) {

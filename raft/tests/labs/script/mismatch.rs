@@ -210,6 +210,10 @@ fn log_mismatch(
         state.zip(expected.commit).filter(|(state, expected)| state.commit_index != *expected)
     {
         let expected = match state.role {
+            _ if state.commit_index < base => format!(
+                "{server} has a snapshot up to {base}, and should treat every entry that it covers \
+                 as committed (§7)."
+            ),
             Role::Leader => {
                 format!(
                     "{server} should commit exactly the entries that are replicated on a majority, \

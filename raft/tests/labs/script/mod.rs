@@ -56,7 +56,7 @@
 //! ask s4->s1 append term=2 prev=1:1 entries=2,2 commit=1     … with entries of these terms
 //! ask s4->s1 install term=2 log=5:2 data=abc offset=0 done   … a chunk of a snapshot up to index 5
 //! retry s4->s1                            if s1 rejected the last of these, s4 continues like a real leader: it follows
-//!                                         the hint, or sends its snapshot again from where s1 says; s1 syncs meanwhile
+//!                                         the hint, or sends its newest snapshot from where s1 says; s1 syncs meanwhile
 //! answer s4->s1 vote granted [term=5]     a scripted server replies to the oldest such request; the reply is in flight
 //! answer s4->s1 append [term=5]           … based on its log, like a real server
 //!

@@ -43,6 +43,8 @@ pub(super) struct RealServer {
     pub(super) armed: BTreeSet<Timer>,
     /// The last leader that the server heard from, and that leader's term.
     pub(super) last_leader: Option<(Server, Term)>,
+    /// The number of inputs since the server started, not counting completed writes.
+    pub(super) step_count: usize,
     /// The answer to the last proposal.
     pub(super) proposal_answer: Option<Result<(Index, Term), NotLeader>>,
     /// The answer to the last membership change or leadership transfer request.
@@ -117,6 +119,7 @@ impl RealServer {
             timers,
             armed,
             last_leader,
+            step_count: 0,
             proposal_answer,
             change_answer,
             calls,
@@ -165,6 +168,7 @@ impl RealServer {
         let input: Input = decode(&encode(&input)).expect("inputs can be serialized");
         if !matches!(input, Input::Written(_)) {
             self.armed.clear();
+            self.step_count += 1;
         }
         let before = self.core.state();
         // A leader may send a message to a server in the same step in which it removes that server.

@@ -3,6 +3,7 @@
 use super::message::{Message, Topic};
 use super::moment::Moment;
 use super::real::RealServer;
+use super::scripted_leader::StalledTransfer;
 use super::scripted_server::{ScriptedServer, request};
 use super::step::{Expected, Script, Selector, Step};
 use super::traffic::MAX_DELIVERIES;
@@ -102,6 +103,8 @@ pub(super) struct World {
     pub(super) packets: Vec<Packet>,
     /// The disconnected links.
     pub(super) cuts: BTreeSet<(Server, Server)>,
+    /// The transfer that the last `retry` could not finish, until its follower's next step.
+    pub(super) stalled_transfer: Option<StalledTransfer>,
     next_call: Call,
     /// Checks the Figure 3 properties if the script requests it.
     monitor: Option<PropertyMonitor>,
@@ -156,6 +159,7 @@ impl World {
             servers,
             packets,
             cuts,
+            stalled_transfer: None,
             next_call: 0,
             monitor,
             mode,
@@ -304,6 +308,7 @@ impl World {
 
     fn crash(&mut self, server: Server, keep: Option<usize>) {
         let Some(real) = self.real.remove(&server) else { return };
+        self.stalled_transfer.take_if(|transfer| transfer.follower == server);
         if self.config.durability == Durability::Assumed {
             let state = real.core.state();
             let log = real.core.log().clone();
