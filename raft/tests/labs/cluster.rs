@@ -5,7 +5,7 @@ use crate::setup::Setup;
 use labrpc::schema::Node;
 use labrpc::{End, Recorder};
 use labrpc_sim::Sim;
-use monitors::raft::{Deliveries, Tally};
+use monitors::raft::{Deliveries, LastCall, Tally};
 use raft::core::{Durability, Index, Role, Server, State, Term};
 use raft::{Delivery, Raft, RaftEnd, describe};
 use raftlab_types::sorted::SortedMap;
@@ -198,16 +198,25 @@ impl Cluster {
         }
     }
 
-    /// Describes what a server was last sent besides heartbeats, if that was over a second ago.
-    pub(crate) fn describe_last_sent(&self, server: Server) -> Option<String> {
-        let (at_ns, message) = self.tally.last_sent.borrow().get(&server).copied()?;
-        let seconds = (self.sim.now().as_nanos() as u64 - at_ns) / 1_000_000_000;
+    /// Returns the leader's last call in its current term that sent this server entries or a
+    /// snapshot chunk.
+    pub(crate) fn last_call(&self, leader: Server, server: Server) -> Option<LastCall> {
+        let term = self.state(leader)?.term;
+        self.tally.last_calls.borrow().get(leader, server).filter(|call| call.term == term)
+    }
+
+    /// Describes that call and how it ended, if it was over a second ago.
+    pub(crate) fn describe_last_call(&self, leader: Server, server: Server) -> Option<String> {
+        let call = self.last_call(leader, server)?;
+        let seconds = (self.sim.now().as_nanos() as u64 - call.t_ns) / 1_000_000_000;
         let is_learner =
             self.raft(server).is_some_and(|raft| raft.members().learners().contains(&server));
         let learner = if is_learner { ", a learner," } else { "" };
         (seconds > 0).then(|| {
             format!(
-                "After {message}, it has sent {server}{learner} only heartbeats for {seconds} s."
+                "{leader} has sent {server}{learner} no entries or snapshot chunks for {seconds} \
+                 s. It last {}.",
+                call.describe()
             )
         })
     }

@@ -678,6 +678,14 @@ fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Scena
         let lagging: Vec<Server> =
             cluster.all().into_iter().filter(|server| is_missing(name, server)).collect();
         if !lagging.is_empty() {
+            let next_step = cluster.next_step(&lagging, &cluster.all());
+            let (expected, witnesses) = next_step.unwrap_or_else(|| {
+                let expected = format!(
+                    "No message was lost, and {leader} was the leader throughout, so it should \
+                     replicate every command to all servers."
+                );
+                (expected, cluster.last_records(&lagging))
+            });
             return Err(unmet(
                 "§5.3",
                 format!(
@@ -685,13 +693,8 @@ fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Scena
                      delivered to {}.",
                     list(&lagging)
                 ),
-                cluster.next_step(&lagging, &cluster.all()).unwrap_or_else(|| {
-                    format!(
-                        "No message was lost, and {leader} was the leader throughout, so it should \
-                         replicate every command to all servers."
-                    )
-                }),
-                cluster.last_records(&lagging),
+                expected,
+                witnesses,
             ));
         }
     }

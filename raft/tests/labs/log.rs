@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use monitors::raft::show;
 use raft::core::{Index, Role, Server, Term};
 use scenario::{Expectation, list, unmet};
+use tracecheck::Witness;
 
 /// The interval between checks of a condition, in virtual milliseconds.
 const POLL_MS: u64 = 5;
@@ -67,6 +68,13 @@ impl Cluster {
         let is_missing_command =
             |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
         let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
+        let (expected, witnesses) = self.next_step(&missing, servers).unwrap_or_else(|| {
+            let expected = format!(
+                "{} are connected and form a quorum, so a command should reach all of them.",
+                list(servers)
+            );
+            (expected, self.last_records(&missing))
+        });
         let failure = unmet(
             "§5.3",
             format!(
@@ -75,13 +83,8 @@ impl Cluster {
                 show(command),
                 list(&missing)
             ),
-            self.next_step(&missing, servers).unwrap_or_else(|| {
-                format!(
-                    "{} are connected and form a quorum, so a command should reach all of them.",
-                    list(servers)
-                )
-            }),
-            self.last_records(&missing),
+            expected,
+            witnesses,
         );
         Err(self.explain_election(via, failure))
     }
@@ -101,9 +104,13 @@ impl Cluster {
     }
 
     /// Describes what must happen next for the first of these servers to receive the command: the
-    /// leader must send, commit or announce the entry, or the server must apply it. Returns `None`
-    /// if there is no leader.
-    pub(crate) fn next_step(&self, missing: &[Server], servers: &[Server]) -> Option<String> {
+    /// leader must send, commit or announce the entry, or the server must apply it. Also returns
+    /// the records of the server that must act. Returns `None` if there is no leader.
+    pub(crate) fn next_step(
+        &self,
+        missing: &[Server],
+        servers: &[Server],
+    ) -> Option<(String, Vec<Witness>)> {
         let leader = self.leader_among(servers)?;
         let server = *missing.first()?;
         let leader_state = self.state(leader)?;
@@ -119,57 +126,79 @@ impl Cluster {
         };
         // An uncommitted entry might still need to be replicated to any of the other servers.
         let others = if leader_commit < last { servers } else { &missing[..1] };
-        Some(if let Some(other) = others.iter().copied().find(lacks_entries) {
-            if let Some(upto) = self.forgotten_snapshot(other) {
-                return Some(format!(
-                    "{other} should keep the chunks it has received for the snapshot up to {upto} \
-                     until it has all of them, but it repeatedly reports fewer bytes than \
-                     before{}.",
-                    if self.is_restarted_by_leader(other) {
-                        format!(
-                            ": {leader} keeps going back to byte 0 instead of resending the lost \
-                             chunk"
-                        )
-                    } else {
-                        String::new()
-                    }
-                ));
-            }
-            let snapshot = self.raft(leader).map_or(0, |raft| raft.snapshot_index());
-            let expected = if self.state(other).is_some_and(|state| state.last_index < snapshot) {
-                let origin = if self.restart_snapshot_index(leader) == Some(snapshot) {
-                    ", which it read from its disk when it restarted"
-                } else {
-                    ""
-                };
-                format!("{leader} should send {other} its snapshot up to index {snapshot}{origin}.")
-            } else {
-                format!("{leader} should send {other} the missing entries up to index {last}.")
-            };
-            match self.describe_last_sent(other) {
-                Some(last_sent) => format!("{expected} {last_sent}"),
-                None if self.tally.last_sent.borrow().contains_key(&other) => format!(
-                    "{other} should catch up to index {last}. It was sent data within the last \
-                     second, so {other} may not be accepting it, or {leader} may not be sending \
-                     what the replies ask for."
-                ),
-                None => expected,
-            }
-        } else if leader_commit < last {
-            format!(
+        if let Some(other) = others.iter().copied().find(lacks_entries) {
+            return Some(self.next_transfer(leader, other, last));
+        }
+
+        let (actor, expected) = if leader_commit < last {
+            let expected = format!(
                 "{leader} should commit its entries up to index {last}, because all of {} have \
                  them.",
                 list(servers)
-            )
+            );
+            (leader, expected)
         } else if follower_commit < leader_commit {
-            format!(
+            let expected = format!(
                 "{server} should learn {leader}'s commit index, {leader_commit}, but its own is \
                  {follower_commit}. {leader} may not have sent it, or {server} may not have \
                  adopted it."
-            )
+            );
+            (server, expected)
         } else {
-            format!("{server} should apply all entries up to its commit index {follower_commit}.")
-        })
+            let expected = format!(
+                "{server} should apply all entries up to its commit index {follower_commit}."
+            );
+            (server, expected)
+        };
+        Some((expected, self.last_records(&[actor])))
+    }
+
+    /// Like [`next_step`](Cluster::next_step), for a follower that lacks some of the entries up to
+    /// `last`.
+    fn next_transfer(
+        &self,
+        leader: Server,
+        follower: Server,
+        last: Index,
+    ) -> (String, Vec<Witness>) {
+        if let Some(upto) = self.forgotten_snapshot(follower) {
+            let cause = if self.is_restarted_by_leader(follower) {
+                format!(": {leader} keeps going back to byte 0 instead of resending the lost chunk")
+            } else {
+                String::new()
+            };
+            let expected = format!(
+                "{follower} should keep the chunks it has received for the snapshot up to {upto} \
+                 until it has all of them, but it repeatedly reports fewer bytes than before{cause}."
+            );
+            return (expected, self.last_records(&[follower]));
+        }
+
+        let snapshot = self.raft(leader).map_or(0, |raft| raft.snapshot_index());
+        let expected = if self.state(follower).is_some_and(|state| state.last_index < snapshot) {
+            let origin = if self.restart_snapshot_index(leader) == Some(snapshot) {
+                ", which it read from its disk when it restarted"
+            } else {
+                ""
+            };
+            format!("{leader} should send {follower} its snapshot up to index {snapshot}{origin}.")
+        } else {
+            format!("{leader} should send {follower} the missing entries up to index {last}.")
+        };
+
+        let Some(call) = self.last_call(leader, follower) else {
+            let expected = format!("{expected} It has sent {follower} no data in this term.");
+            return (expected, self.last_records(&[leader]));
+        };
+        if let Some(stall) = self.describe_last_call(leader, follower) {
+            return (format!("{expected} {stall}"), call.witnesses());
+        }
+        let expected = format!(
+            "{follower} should catch up to index {last}. It was sent data within the last second, \
+             so {follower} may not be accepting it, or {leader} may not be sending what the replies \
+             ask for."
+        );
+        (expected, self.last_records(&[follower]))
     }
 
     /// Proposes `count` commands to a leader without waiting for their delivery.
@@ -237,6 +266,10 @@ impl Cluster {
             .filter(|(_, length)| *length < max_count)
             .map(|(server, _)| *server)
             .collect();
+        let (expected, witnesses) = self.next_step(&lagging, servers).unwrap_or_else(|| {
+            let expected = "Followers that are reachable should receive all entries.";
+            (expected.to_owned(), self.last_records(&lagging))
+        });
         let failure = unmet(
             "§5.3",
             format!(
@@ -244,10 +277,8 @@ impl Cluster {
                  to {}.",
                 list(&lagging)
             ),
-            self.next_step(&lagging, servers).unwrap_or_else(|| {
-                "Followers that are reachable should receive all entries.".to_owned()
-            }),
-            self.last_records(&lagging),
+            expected,
+            witnesses,
         );
         Err(self.explain_election(servers, failure))
     }

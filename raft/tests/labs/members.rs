@@ -187,7 +187,7 @@ impl Cluster {
         let end = |server| self.state(server).map(|state| state.last_index);
         let mut lagging = voters.iter().filter(|server| end(**server) < leader.and_then(end));
         let last_sent = lagging
-            .find_map(|server| self.describe_last_sent(*server))
+            .find_map(|server| self.describe_last_call(leader?, *server))
             .map_or_else(String::new, |text| format!(" {text}"));
         let failure = unmet(
             "§6",

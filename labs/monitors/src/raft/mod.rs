@@ -6,16 +6,19 @@ mod conduct;
 mod configurations;
 mod deliveries;
 mod heartbeats;
+mod last_calls;
 mod rejections;
 
 pub use ballots::Ballots;
 pub use conduct::Conduct;
 pub use configurations::Configurations;
 pub use deliveries::{Deliveries, show};
+pub use last_calls::LastCall;
 
 use chunks::Chunks;
 use heartbeats::Heartbeats;
-use labrpc::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
+use labrpc::schema::{Event, Index, Kind, Node, Record, Server, Term};
+use last_calls::LastCalls;
 use raftlab_types::sorted::SortedMap;
 use rejections::Rejections;
 use std::cell::{Cell, RefCell};
@@ -32,9 +35,7 @@ pub struct Tally {
     pub heartbeats: RefCell<Heartbeats>,
     pub chunks: RefCell<Chunks>,
     pub ballots: RefCell<Ballots>,
-    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and
-    /// which of the two.
-    pub last_sent: RefCell<SortedMap<Server, (u64, &'static str)>>,
+    pub last_calls: RefCell<LastCalls>,
     /// The number of AppendEntries messages with entries and the number without.
     pub appends: Cell<(u64, u64)>,
     pub installs: Cell<u64>,
@@ -63,6 +64,7 @@ impl Tally {
         self.rejections.borrow_mut().observe(server, record);
         self.heartbeats.borrow_mut().observe(server, record);
         self.chunks.borrow_mut().observe(server, record);
+        self.last_calls.borrow_mut().observe(server, record);
         let mut requests = self.requests.borrow_mut();
         match record.event {
             // An attempt starts when the election timer fires.
@@ -75,21 +77,14 @@ impl Tally {
                 *count += 1;
                 *max_count = (*max_count).max(*count);
             }
-            Event::Send { kind: Kind::InstallRequest, to, says: payload, .. } => {
+            Event::Send { kind: Kind::InstallRequest, .. } => {
                 self.installs.set(self.installs.get() + 1);
-                let chunk = match payload {
-                    Some(Says::Chunk { done: true, .. }) => "the last chunk of a snapshot",
-                    Some(Says::Chunk { offset: 0, .. }) => "the first chunk of a snapshot",
-                    _ => "a snapshot chunk",
-                };
-                self.last_sent.borrow_mut().insert(to, (record.t_ns, chunk));
             }
             Event::Restored { snap_index, .. } => {
                 self.restored.borrow_mut().insert(server, snap_index);
             }
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 if !entries.is_empty() {
-                    self.last_sent.borrow_mut().insert(to, (record.t_ns, "entries"));
                     let mut sent = self.first_sent.borrow_mut();
                     let first = sent.get_or_insert_with((to, term), || Index::MAX);
                     *first = prev_index.saturating_add(1).min(*first);

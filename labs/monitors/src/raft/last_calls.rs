@@ -1,0 +1,115 @@
+//! Remembers each leader's last call with entries or a snapshot chunk, and how it ended. If a
+//! follower stays behind, that call is where replication stopped.
+
+use labrpc::schema::{Event, Index, Kind, Record, Says, Server, Stamp, Term};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_judge::Witness;
+
+/// The last calls, by leader and follower.
+#[derive(Default)]
+pub struct LastCalls {
+    calls: SortedMap<(Server, Server), LastCall>,
+}
+
+/// A call with entries or a snapshot chunk.
+#[derive(Clone, Copy)]
+pub struct LastCall {
+    pub term: Term,
+    /// When it was sent, in virtual nanoseconds.
+    pub t_ns: u64,
+    at: Stamp,
+    follower: Server,
+    payload: Payload,
+    /// The last reply that accepted or rejected such a payload. The trace does not link a reply to
+    /// its call, so a rejection may belong to another one.
+    reply: Option<(Stamp, Says)>,
+    /// The last reply of any kind since the call.
+    last_contact: Option<Stamp>,
+}
+
+#[derive(Clone, Copy)]
+enum Payload {
+    Entries { last: Index },
+    Chunk { offset: u64 },
+}
+
+impl LastCalls {
+    pub fn observe(&mut self, server: Server, record: &Record) {
+        let (follower, term, payload) = match record.event {
+            Event::AppendEntry { to, term, ref entries, .. } => {
+                let Some(last) = entries.last() else { return };
+                (to, term, Payload::Entries { last: last.0 })
+            }
+            Event::Send { to, term, says: Some(Says::Chunk { offset, .. }), .. } => {
+                (to, term, Payload::Chunk { offset })
+            }
+            Event::Recv { kind: Kind::AppendReply | Kind::InstallReply, from, says, .. } => {
+                if let Some(call) = self.calls.get_mut(&(server, from)) {
+                    call.record_reply(record.at, says);
+                }
+                return;
+            }
+            _ => return,
+        };
+        let Record { at, t_ns, .. } = *record;
+        let call = LastCall { term, t_ns, at, follower, payload, reply: None, last_contact: None };
+        self.calls.insert((server, follower), call);
+    }
+
+    pub fn get(&self, leader: Server, follower: Server) -> Option<LastCall> {
+        self.calls.get(&(leader, follower)).copied()
+    }
+}
+
+impl LastCall {
+    fn record_reply(&mut self, at: Stamp, says: Option<Says>) {
+        self.last_contact = Some(at);
+        let Some(says) = says else { return };
+        let is_relevant = match (self.payload, says) {
+            (Payload::Entries { last }, Says::Agree(index)) => index >= last,
+            (Payload::Entries { .. }, Says::Refused | Says::Differ { .. }) => true,
+            (Payload::Chunk { .. }, Says::Received(_) | Says::Installed) => true,
+            _ => false,
+        };
+        if is_relevant {
+            self.reply = Some((at, says));
+        }
+    }
+
+    /// Describes the call and how it ended, as the end of a sentence that starts with "it".
+    pub fn describe(&self) -> String {
+        let follower = self.follower;
+        let payload = match self.payload {
+            Payload::Entries { last } => format!("entries up to {last}"),
+            Payload::Chunk { offset } => format!("the snapshot chunk at byte {offset}"),
+        };
+        let ending = match self.reply {
+            None => "and got no reply to that call".to_owned(),
+            Some((_, Says::Agree(_))) => format!("which {follower} acknowledged"),
+            Some((_, Says::Installed)) => {
+                format!("and {follower} then reported the snapshot as installed")
+            }
+            Some((_, Says::Received(bytes))) => {
+                format!("and {follower} then reported {bytes} bytes received")
+            }
+            Some(_) => "and then received a rejection".to_owned(),
+        };
+        format!("sent {payload} at {:.3} s, {ending}", self.t_ns as f64 / 1e9)
+    }
+
+    /// Returns the leader's records of the call, of its reply, and of the follower's latest reply.
+    /// A report shows the leader's fields at the last of them.
+    pub fn witnesses(&self) -> Vec<Witness> {
+        let follower = self.follower;
+        let reply = self.reply.map(|(at, _)| at);
+        let ending = if reply.is_some() { "" } else { "; no reply" };
+        let note = format!("the last data for {follower}{ending}");
+
+        let mut witnesses = vec![Witness { at: self.at, note }];
+        witnesses.extend(reply.map(|at| Witness { at, note: "the reply".to_owned() }));
+        if let Some(at) = self.last_contact.filter(|at| Some(*at) != reply) {
+            witnesses.push(Witness { at, note: format!("{follower}'s latest reply") });
+        }
+        witnesses
+    }
+}
