@@ -26,8 +26,9 @@ pub(super) struct Progress {
     /// The next index to send. Initially the index after the leader's last entry. (Figure 2:
     /// nextIndex)
     pub(super) next: Index,
-    /// The commit index that the server has received, capped at the last entry of the message that
-    /// carried it.
+    /// The commit index that the server need not be sent again, capped at the last entry of the
+    /// message that carried it. Set it when you send that message or when it is acknowledged. The
+    /// kit only resets it to 0, and then expects `replicate` to send the commit index again.
     pub(super) told: Index,
     /// The last index of the snapshot being sent, and how many of its bytes the server has
     /// received.

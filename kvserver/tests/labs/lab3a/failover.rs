@@ -46,8 +46,9 @@ pub(super) const UNCONFIRMED_READS: Scenario = Scenario {
     name: "lab3a_37_unconfirmed_reads",
     part: "lab3a",
     points: 0,
-    sentence: "Gets reach a coordinator that is one server short of a quorum, that is confirming \
-               an earlier get, or that has just been elected. None may be answered too early.",
+    sentence: "Gets reach a coordinator that is one server short of a quorum or is confirming \
+               an earlier get, or servers that have just restarted. None may be answered too \
+               early.",
     source: "thesis §6.4",
     rules: &["K4", "K6"],
     seeded: false,
