@@ -1,6 +1,6 @@
 //! The default mode: the behaviour under `cargo test`.
 
-use crate::{assert_contains, command, run_fake_suite, temp_dir, text};
+use crate::{assert_contains, command, reported_runs, run_fake_suite, temp_dir, text};
 use std::process::Stdio;
 
 tests! {
@@ -8,6 +8,7 @@ tests! {
     #[cfg(target_os = "linux")]
     unmatched_filter_is_explained,
     the_last_screen_names_the_report_to_start_with,
+    the_summary_counts_failures_that_are_alike,
     the_summary_follows_the_steps_of_the_chapter,
     several_filters_select_their_union,
     a_script_runs_once,
@@ -84,6 +85,16 @@ fn the_last_screen_names_the_report_to_start_with() {
     assert_contains(&summary, "  happened    ");
     assert_contains(&summary, "  replay      cargo labs replay lab2a_");
     assert_eq!(last_screen("lab2a_02"), "", "a single report is on the last screen already");
+}
+
+fn the_summary_counts_failures_that_are_alike() {
+    let root = temp_dir();
+    let arguments = ["--raftlab", "run", "--names", "lab2a_02_two_leaders", "--seed", "3"];
+    let run = reported_runs(&run_fake_suite(&arguments, &[], root.path())).remove(0);
+    for (count, start) in [(2, "Both failures are alike."), (3, "All 3 failures are alike.")] {
+        let summary = scenario::summary::render(root.path(), vec![&run; count]);
+        assert!(summary.starts_with(start), "{summary}");
+    }
 }
 
 fn the_summary_follows_the_steps_of_the_chapter() {
