@@ -48,11 +48,15 @@ const INDENT: &str = "  ";
 /// Renders the report. The table of events gives up some rows for the server's fields, which are
 /// cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
-    let plain = render_with(failed, failure, event_table::MAX_LINES, "");
+    let mut table_lines = event_table::MAX_LINES;
+    let mut plain = render_with(failed, failure, table_lines, "");
+    while plain.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
+        table_lines -= 2;
+        plain = render_with(failed, failure, table_lines, "");
+    }
     let Some(fields) = &failure.fields else { return plain };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
 
-    let mut table_lines = event_table::MAX_LINES;
     let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
