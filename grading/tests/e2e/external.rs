@@ -186,7 +186,12 @@ fn a_breach_of_the_protocol_is_quoted() {
         ("\"set_timer\"", "\"setTimer\"", FIRST_TEST, "unknown value `setTimer`"),
         ("\"term\": core.term", "\"term\": -1", FIRST_TEST, "integer `-1`"),
         ("out[:0] = changes", "pass", "lab2b_01_agree", "according to its disk and its writes"),
-        ("writes += changes", "pass", "lab2c_03_leaders_disk", "according to its disk and its writes"),
+        (
+            "writes += changes",
+            "pass",
+            "lab2c_03_leaders_disk",
+            "according to its disk and its writes",
+        ),
         (
             "{\"fields\": describe(self.cores[line[\"id\"]])}",
             "{}",
