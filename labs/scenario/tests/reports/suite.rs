@@ -17,6 +17,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_01_fields", steps),
         scenario("lab3a_01_stranded", stranded),
         scenario("lab2a_02_leaderless", leaderless),
+        scenario("lab3a_02_waiting", waiting),
     ]
 }
 
@@ -117,7 +118,8 @@ fn stranded(seed: u64) -> Run {
     Run { records: trace.records, ..Run::from_records(header("stranded", seed), vec![], ending) }
 }
 
-/// The leader s1 steps down. With seed 0, s2 then stands three times in vain; with seed 1, no server does.
+/// The leader s1 steps down. With seed 0, s2 then stands three times in vain; with seed 1, no
+/// server does.
 fn leaderless(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, follower(1, None, None), None);
@@ -137,4 +139,30 @@ fn leaderless(seed: u64) -> Run {
         Ending::Expectation(unmet("§5.2", "There is no leader.", "One should be.", vec![]));
     let run = Run::from_records(header("leaderless", seed), vec![], ending);
     Run { records: trace.records, virtual_ns, ..run }
+}
+
+/// c1 has not returned after 2 s. The seed is the number of messages that it has sent and received,
+/// one every 100 ms.
+fn waiting(seed: u64) -> Run {
+    let op = Op { client_id: 1, op_id: 7 };
+    let invocation = Event::Invoke { op, call: Box::new(KvCall::Get { key: "k".into() }) };
+    let attempt = [
+        Event::KvSend { kind: KvKind::Request, to: S1.into(), op },
+        Event::KvRecv { kind: KvKind::Reply, from: S1.into(), op },
+    ];
+    let events = [invocation].into_iter().chain(attempt.into_iter().cycle().take(seed as usize));
+    let record = |node, seq, t_ns, event| {
+        let at = Stamp { node, inc: 1, seq };
+        Record { at, t_ns, event, state: None, cause: None, clock: None }
+    };
+    let mut records = Vec::new();
+    for (number, event) in (0..).zip(events) {
+        records.push(record(Node::Client(1), number + 1, number * 100_000_000, event));
+    }
+
+    let witness = Witness { at: records[seed as usize].at, note: "its last event".to_owned() };
+    let end = Event::RunEnd { records: seed + 1, completed: false };
+    records.push(record(Node::Run, 1, 2_000_000_000, end));
+    let ending = Ending::Expectation(unmet("§8", "c1 waits.", "It should not.", vec![witness]));
+    Run { records, ..Run::from_records(header("waiting", seed), vec![], ending) }
 }

@@ -60,6 +60,12 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
             secrets.extend(long_lines(&blocks).map(|line| (line, origin.clone())));
         }
     }
+    let solution = text(student_files::PYTHON_CORE);
+    for region in crate::python::regions(&solution)? {
+        let lines = long_lines(&solution[region.body]);
+        secrets.extend(lines.map(|line| (line, solution_of(region.function))));
+    }
+
     let is_allowed = |path: &str, origin: &str| {
         EQUIVALENT_FUNCTIONS
             .iter()
@@ -90,5 +96,7 @@ fn long_lines(text: &str) -> impl Iterator<Item = String> + '_ {
     let lines = text.lines().map(str::trim);
     lines
         .filter(|line| line.len() >= MIN_SECRET_LENGTH && !line.starts_with("//"))
+        // Comments in Python, and attributes such as lists of derived traits.
+        .filter(|line| !line.starts_with('#'))
         .map(str::to_owned)
 }
