@@ -19,8 +19,6 @@ use std::rc::Rc;
 const MAX_AFTER_FAILURE: usize = 10;
 /// The largest sample. It applies to `--apart`.
 const MAX_SAMPLE: usize = 64;
-/// How much likelier a step is to be sampled if its server was started with a saved state.
-const RESTART_WEIGHT: usize = 4;
 
 /// One server, from a start to a crash.
 #[derive(Clone)]
@@ -128,8 +126,7 @@ impl Candidates {
         let steps = incarnation.history.len();
         (external::sample(), scenario::running(), self.count, steps).hash(&mut hasher);
         let uniform = hasher.finish() as f64 / u64::MAX as f64;
-        let weight = if incarnation.is_restarted { steps * RESTART_WEIGHT } else { steps };
-        let rank = -uniform.ln() / weight as f64;
+        let rank = -uniform.ln() / steps as f64;
 
         let position = self.sample.partition_point(|(other, _)| *other < rank);
         self.sample.insert(position, (rank, incarnation));
@@ -157,7 +154,11 @@ pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
     if run.has_failed {
         chosen.extend(candidates.latest);
     }
-    chosen.extend(candidates.sample.into_iter().take(sample_size).map(|(_, chosen)| chosen));
+    let sample = candidates.sample.iter().map(|(_, incarnation)| incarnation);
+    chosen.extend(sample.clone().take(sample_size).cloned());
+    // Only these can show what survives a crash.
+    let restarted = sample.filter(|incarnation| incarnation.is_restarted);
+    chosen.extend(restarted.take(sample_size).cloned());
 
     for (position, incarnation) in chosen.iter().enumerate() {
         let is_repeated = chosen[..position].iter().any(|other| Rc::ptr_eq(other, incarnation));
