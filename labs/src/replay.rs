@@ -77,7 +77,8 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
 
     if run.verdict == RunVerdict::Pass && !failures_in_part().iter().all(is_current) {
         let part = &scenario.part;
-        eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}");
+        let option = scenario::external::option();
+        eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}{option}");
     }
     let has_passed = run.verdict == RunVerdict::Pass;
     results::record(
@@ -116,7 +117,11 @@ fn replay_file(
              differently: shrink the run again with `cargo labs shrink {test} {seed}`"
         )));
     }
-    let replay_command = format!("cargo labs replay {}", shell_word(&path.to_string()));
+    let replay_command = format!(
+        "cargo labs replay {}{}",
+        shell_word(&path.to_string()),
+        scenario::external::option()
+    );
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
     let result = binary.run_with_plan((test, *seed), plan, &replay_command, trace)?;
     let failure = schedule.failure.trim_end_matches('.');
@@ -180,7 +185,7 @@ fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
 /// Describes a run that passed.
 fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
     let is_script = listed.is_some_and(|listed| !listed.seeded);
-    let script = if is_script { "(a script, so the seed has no effect)" } else { "" };
+    let script = if is_script { " (a script, so the seed has no effect)" } else { "" };
     let mut out = format!("{}, seed {}, passed{script}\n\n", result.scenario, result.seed);
     if let Some(listed) = listed {
         row(

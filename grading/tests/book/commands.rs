@@ -18,7 +18,7 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
         ["labs", "starter", ..] => {
             check_parse_result(starter::cli::Cli::try_parse_from(rest), rest)
         }
-        ["labs", ..] => check_parse_result(labs::cli::Cli::try_parse_from(rest), rest),
+        ["labs", ..] => check_parse_result(labs::help::command().try_get_matches_from(rest), rest),
         ["grade", ..] => check_parse_result(grader::cli::Cli::try_parse_from(rest), rest),
         ["kit", ..] => check_parse_result(grading::cli::Cli::try_parse_from(rest), rest),
         ["tracecheck", ..] => check_tracecheck_command(rest),

@@ -34,7 +34,7 @@ fn check_words(words: &[&str]) -> Option<String> {
     }
     let program = match (*alias, name) {
         ("labs", "starter" | "check-starter") => starter::cli::Cli::command(),
-        ("labs", _) => labs::cli::Cli::command(),
+        ("labs", _) => labs::help::command(),
         ("grade", _) => grader::cli::Cli::command(),
         ("kit", _) => grading::cli::Cli::command(),
         ("tracecheck", _) => return check_tracecheck_command(&[alias, name]),

@@ -9,7 +9,7 @@ use labs::student_files::StudentFiles;
 use starter::course::Course;
 use starter::{Handout, Style};
 
-const STYLES: [Style; 2] = [Style::Guided, Style::Open];
+const STYLES: [Style; 3] = [Style::Guided, Style::Open, Style::Python];
 /// Commands that only the course's own tree has.
 const INSTRUCTOR_COMMANDS: [&str; 4] =
     ["cargo grade", "cargo kit", "cargo labs starter", "cargo labs check-starter"];
@@ -106,7 +106,8 @@ fn missing_links_paths_and_commands_are_found() {
 /// A starter turns such a link into plain text, which then refers to nothing.
 #[test]
 fn no_page_links_to_one_that_students_lack() {
-    let starter = generate(Style::Guided, None);
+    let mut starter = generate(Style::Python, None);
+    starter.extend(generate(Style::Guided, None));
     let mut sources = files();
     for name in ["README.md", "AGENTS.md"] {
         sources.insert(name.to_owned(), sources[&format!("labs/starter/src/added/{name}")].clone());
@@ -130,7 +131,8 @@ fn the_first_chapter_quotes_a_real_stub() {
         let source = String::from_utf8_lossy(&starter[path]);
         let literal = format!("\"{message}\"");
         let (before, _) = source.split_once(&literal).unwrap_or_else(|| panic!("no stub: {quote}"));
-        let (before, _) = before.rsplit_once("not_implemented!").expect("it is in a stub");
+        let stub = if style == Style::Python { "NotImplementedError" } else { "not_implemented!" };
+        let (before, _) = before.rsplit_once(stub).expect("it is in a stub");
         assert_eq!(line, before.lines().count().to_string(), "update start.md: {quote}");
     }
 }

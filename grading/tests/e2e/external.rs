@@ -185,6 +185,7 @@ fn a_breach_of_the_protocol_is_quoted() {
         ("\"commit\": core", "\"comit\": core", FIRST_TEST, "unknown field `comit`"),
         ("\"set_timer\"", "\"setTimer\"", FIRST_TEST, "unknown value `setTimer`"),
         ("\"term\": core.term", "\"term\": -1", FIRST_TEST, "integer `-1`"),
+        ("out.append(Accept(index, self.term))", "pass", "lab2b_01_agree", "neither `accept` nor"),
         ("out[:0] = changes", "pass", "lab2b_01_agree", "according to its disk and its writes"),
         (
             "writes += changes",
@@ -232,6 +233,11 @@ fn shared_memory_and_clocks_are_told_apart() {
         &run_edited(&shared, "lab2a_12_leader_disconnected"),
         &["first in step", "class attribute", "replayed {"],
     );
+
+    let crash = "super().__init__(me, config); Raft.count += 1; Raft.count < 3 or os._exit(2)";
+    let counted =
+        [("class Raft(Core):", "import os\nclass Raft(Core):\n    count = 0"), (init, crash)];
+    assert_report(&run_edited(&counted, FIRST_TEST), &["exit status: 2", "server s3", "a global"]);
 
     // This one passes the test itself.
     let timer = "config.election_timeout_max)";

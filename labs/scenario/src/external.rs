@@ -1,11 +1,14 @@
 //! What the harness offers to the crate that runs lab 2's core as another program.
 
-use crate::scenario::{Ending, Expectation, Run, Scenario, unmet};
+use crate::early_end::is_breach;
+use crate::process::RequestHandler;
+use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
 use crate::{guard, judge, output, thread_plan};
 use labrpc_sim::Abort;
-use std::cell::RefCell;
 use std::sync::{LazyLock, OnceLock};
+
+pub use crate::early_end::{Quote, breach, end_run, give_up};
 
 /// The environment variable with the command that starts the program.
 pub const COMMAND_VAR: &str = "RAFTLAB_CORE";
@@ -16,19 +19,10 @@ pub const SAMPLE_VAR: &str = "RAFTLAB_CORE_SAMPLE";
 /// The Cargo feature that a test program needs for it.
 pub const FEATURE: &str = "raft-labs/external";
 
-/// The source of the expectations that [`breach`] creates.
-const PROTOCOL: &str = "the core protocol";
-const QUOTE_LABELS: [&str; 6] = ["sent", "answer", "at", "replayed", "stderr", ""];
-
 /// Returns how a run should end instead, if the program must not be trusted.
 pub type Review = fn(&FinishedRun) -> Option<Ending>;
 
 static REVIEW: OnceLock<Review> = OnceLock::new();
-
-thread_local! {
-    /// How the code under test ended this thread's run.
-    static ENDING: RefCell<Option<Ending>> = const { RefCell::new(None) };
-}
 
 /// A run whose servers have all ended.
 #[derive(Debug)]
@@ -54,25 +48,6 @@ pub enum Sample {
     Secret(u64),
     /// As many as is practical, to reproduce what the grader has found.
     All,
-}
-
-/// A line that a report quotes.
-#[derive(Debug)]
-pub struct Quote {
-    label: &'static str,
-    text: String,
-}
-
-impl Quote {
-    /// Creates a quote. `label` is `sent`, `answer`, `at`, `replayed`, `stderr` or empty.
-    pub fn new(label: &'static str, text: String) -> Quote {
-        Quote { label, text: tracecheck::escape_control(&text) }
-    }
-
-    /// Returns the quoted text.
-    pub fn text(&self) -> &str {
-        &self.text
-    }
 }
 
 /// Returns the command that starts the program, if one is set.
@@ -103,59 +78,19 @@ pub fn is_active() -> bool {
     REVIEW.get().is_some() && crate::running().is_none_or(|test| test.starts_with("lab2"))
 }
 
+/// Starts a server in a separate process, which ends when the returned function is dropped. Returns
+/// `None` if servers run in this process, or in the program.
+pub fn connect(seed: u64) -> Option<RequestHandler> {
+    if is_active() { None } else { crate::process::connect(seed) }
+}
+
 /// Returns whether this run is the second attempt, which has the machine to itself.
 pub fn is_retry() -> bool {
     guard::has_full_limits()
 }
 
-/// Ends this run without judging it.
-pub fn give_up(reason: String) -> ! {
-    guard::give_up(reason.clone());
-    std::panic::resume_unwind(Box::new(reason))
-}
-
-/// Ends this run. The simulation stops as it does after a panic.
-pub fn end_run(ending: Ending) -> ! {
-    // Explorations catch the panic, and report its message.
-    let message = match &ending {
-        Ending::Expectation(expectation) => expectation.sentence.clone(),
-        Ending::Aborted(Abort::Panic { message, .. }) => message.clone(),
-        _ => "the code ended its process".to_owned(),
-    };
-    ENDING.set(Some(ending));
-    std::panic::resume_unwind(Box::new(message))
-}
-
-/// Returns the ending for a program that has breached the protocol.
-pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
-    let lines: Vec<String> =
-        quotes.iter().map(|Quote { label, text }| format!("{label}\t{text}")).collect();
-    let line = Some(lines.join("\n").into());
-    Ending::Expectation(Expectation { line, ..unmet(PROTOCOL, sentence, expected, Vec::new()) })
-}
-
-/// Returns the rows that quote the exchange, if this is a [`breach`].
-pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<(&'static str, String)>> {
-    let lines = expectation.line.as_ref().filter(|_| expectation.source == PROTOCOL)?;
-    let mut rows = Vec::new();
-    for (label, text) in lines.lines().filter_map(|line| line.split_once('\t')) {
-        let label = QUOTE_LABELS.into_iter().find(|known| *known == label).unwrap_or_default();
-        rows.push((label, text.to_owned()));
-    }
-    Some(rows)
-}
-
-pub(crate) fn is_breach(ending: &Ending) -> bool {
-    matches!(ending, Ending::Expectation(expectation) if expectation.source == PROTOCOL)
-}
-
-/// Returns how the code under test ended this run, if it did so in another process.
-pub(crate) fn take_ending() -> Option<Ending> {
-    ENDING.take()
-}
-
 /// Returns what a command needs in order to use the same program.
-pub(crate) fn option() -> String {
+pub fn option() -> String {
     match command().filter(|_| std::env::var_os(OPTION_VAR).is_some()) {
         Some(command) => format!(" --core {}", shell_word(command)),
         None => String::new(),

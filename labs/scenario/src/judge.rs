@@ -3,7 +3,7 @@
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
 use crate::text::{seconds, section, with_citation};
-use crate::{external, thread_errors};
+use crate::{early_end, thread_errors};
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
 use tracecheck::{RuleInfo, Verdict, Violation, Witness};
@@ -82,7 +82,7 @@ impl Failure {
 pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
     let failure = from_ending(scenario, run)?;
     let has_own_cause = failure.location().is_some()
-        || external::is_breach(&run.ending)
+        || early_end::is_breach(&run.ending)
         || matches!(
             failure.kind,
             CauseKind::NotImplemented | CauseKind::Stuck | CauseKind::Misused
@@ -138,7 +138,7 @@ fn from_ending(scenario: &Scenario, run: &Run) -> Option<Failure> {
 
 fn from_expectation(expectation: &Expectation) -> Failure {
     let expected = &expectation.expected;
-    if let Some(quotes) = external::quotes(expectation) {
+    if let Some(quotes) = early_end::quotes(expectation) {
         let mut lines = vec![("happened", expectation.sentence.clone())];
         lines.extend(quotes);
         lines.push(("should", expected.clone()));

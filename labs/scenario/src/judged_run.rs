@@ -9,7 +9,7 @@ use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
 use crate::report::{self, FailedRun};
 use crate::run::run;
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{external, field_changes, rerun, stranded, thread_plan, trace_file};
+use crate::{early_end, field_changes, rerun, stranded, thread_plan, trace_file};
 use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};
@@ -125,7 +125,7 @@ pub(crate) fn run_and_judge(
         judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure))
     {
         // Stuck code would get stuck again, and every stuck run costs a thread.
-        if failure.kind == CauseKind::Stuck || external::is_breach(&run.ending) {
+        if failure.kind == CauseKind::Stuck || early_end::is_breach(&run.ending) {
             return failed_run(scenario, seed, traces, run, &failure, None);
         }
         let failure = stranded::explain(&run.records, failure);

@@ -23,6 +23,7 @@
 //! a real clock.
 
 mod book_order;
+mod early_end;
 mod endless_loops;
 mod event_table;
 pub mod external;
@@ -76,6 +77,7 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 pub use book_order::sort_in_book_order;
+pub use external::connect;
 pub use labrpc_interpose::{Stuck, allocated, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
 pub use line::ExplorationProgress;
@@ -86,7 +88,7 @@ pub use platform::{PlatformLimits, platform_limits};
 #[cfg(target_os = "linux")]
 #[doc(hidden)]
 pub use process::socket;
-pub use process::{RequestHandler, connect, program};
+pub use process::{RequestHandler, program};
 pub use renamed::current_name;
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;

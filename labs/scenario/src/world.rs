@@ -1,7 +1,7 @@
 //! A simulated world observed by a judge. Most scenarios run in one.
 
 use crate::scenario::{Ending, Expectation, Run};
-use crate::{external, guard, inspection, output, thread_plan, watchdog};
+use crate::{early_end, guard, inspection, output, thread_plan, watchdog};
 use labrpc_sim::{Link, Options, Outcome, Sim};
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -94,7 +94,7 @@ fn judged_boxed(
     let (outcome, recording) =
         sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
     guard::clear_rescue();
-    let process_ending = external::take_ending().filter(|_| violation.borrow().is_none());
+    let process_ending = early_end::take_ending().filter(|_| violation.borrow().is_none());
     let ending = process_ending.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
     let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
     let counters = sim.counters();

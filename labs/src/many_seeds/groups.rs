@@ -42,7 +42,7 @@ pub struct Group {
 impl Group {
     /// Returns the command that replays the representative run.
     pub fn replay(&self) -> String {
-        format!("cargo labs replay {} {}", self.test, self.seed)
+        format!("cargo labs replay {} {}{}", self.test, self.seed, scenario::external::option())
     }
 }
 

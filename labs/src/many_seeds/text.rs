@@ -111,7 +111,9 @@ fn describe(out: &mut String, group: &Group) {
     }
     // Commands are not wrapped, so that they can be copied.
     if let Some(file) = &group.file {
-        out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(file)));
+        let command =
+            format!("cargo labs replay {}{}", shell_word(file), scenario::external::option());
+        out.push_str(&format!("  {:<12}{command}\n", "replay"));
     }
     let label = if group.file.is_some() { "whole" } else { "replay" };
     out.push_str(&format!("  {label:<12}{}\n", group.replay()));

@@ -1,6 +1,7 @@
 //! Describes a shrunk run, both on the terminal and in the file's header comment.
 
 use crate::layout::row;
+use scenario::external::option as core_option;
 use scenario::line::{RunSize, ShrunkLine};
 use scenario::shell_word;
 
@@ -16,7 +17,12 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
         row(&mut out, "note", &note);
     }
     // Commands are not wrapped, so that they can be copied.
-    out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(path)));
+    out.push_str(&format!(
+        "  {:<12}cargo labs replay {}{}\n",
+        "replay",
+        shell_word(path),
+        core_option()
+    ));
     out
 }
 
@@ -24,10 +30,18 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
 pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
     summarize(&mut out, shrunk, usize::MAX);
-    out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(path)));
     out.push_str(&format!(
-        "  {:<12}cargo labs replay {} {}\n",
-        "whole", shrunk.scenario, shrunk.seed
+        "  {:<12}cargo labs replay {}{}\n",
+        "replay",
+        shell_word(path),
+        core_option()
+    ));
+    out.push_str(&format!(
+        "  {:<12}cargo labs replay {} {}{}\n",
+        "whole",
+        shrunk.scenario,
+        shrunk.seed,
+        core_option()
     ));
     out
 }

@@ -185,7 +185,8 @@ impl Watch {
         if self.last_report.as_ref() == Some(&failure) {
             println!(
                 "\n{name} still fails for the same reason. To replay it:\n  cargo labs replay \
-                 {name} {seed}"
+                 {name} {seed}{}",
+                scenario::external::option()
             );
         } else {
             println!("\n{}", run::wrap_report(run.report.as_deref().unwrap_or_default()));

@@ -89,5 +89,15 @@ fn stamps(root: &Path) -> Stamps {
             }
         }
     }
+
+    // The kit cannot build a core in another language, so it waits for the program itself.
+    for word in scenario::external::command().unwrap_or_default().split_whitespace() {
+        let path = root.join(word.trim_matches(['\'', '"']));
+        if let Ok(file) = std::fs::metadata(&path)
+            && file.is_file()
+        {
+            stamps.insert(path, (file.modified().ok(), file.len()));
+        }
+    }
     stamps
 }

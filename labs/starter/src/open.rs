@@ -47,6 +47,7 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
         !core.contains(&path.as_str())
+            && !path.starts_with(student_files::PYTHON_DIR)
             && !server.iter().any(|server| path.starts_with(server.as_str()))
     });
     edit_file(files, &format!("{CORE_DIR}mod.rs"), |text| {

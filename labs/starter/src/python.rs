@@ -65,8 +65,11 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
     let (marker, rest) = source[start..].split_once('\n')?;
     let (lab, task) = marker.strip_prefix("    # region ")?.split_once(": ")?;
     let (function, rest) = rest.strip_prefix("    def ")?.split_once('(')?;
-    let (_, rest) = rest.split_once(":\n")?;
-    let (_, rest) = rest.strip_prefix("        \"\"\"")?.split_once("\"\"\"\n")?;
+    let (signature, rest) = rest.split_once(":\n")?;
+    let (docstring, rest) = rest.strip_prefix("        \"\"\"")?.split_once("\"\"\"\n")?;
+    if [signature, docstring].iter().any(|text| text.contains("# region ")) {
+        return None;
+    }
 
     let first = source.len() - rest.len();
     let mut length = 0;

@@ -22,7 +22,7 @@ fn healthy_facts() -> Facts {
         disk: Some((PathBuf::from("course/target"), 50 * GIB)),
         settings: Vec::new(),
         git: Some(Ok("git version 2.47.3".to_owned())),
-        python: Some(Some(Ok("Python 3.10.12".to_owned()))),
+        python: None,
         location: Location::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
         held_for_review: Vec::new(),
         not_graded: Vec::new(),
@@ -381,8 +381,11 @@ fn the_last_test_program_is_queried() {
 
 #[test]
 fn a_python_starter_needs_a_recent_python() {
-    for python in [None, Some(Ok("Python 3.9.6".to_owned()))] {
+    let version = |number: &str| Some(Ok(format!("Python {number}")));
+    for (python, health) in
+        [(None, Health::Fail), (version("3.9.6"), Health::Fail), (version("3.10.12"), Health::Ok)]
+    {
         let lines = diagnose(&Facts { python: Some(python), ..healthy_facts() });
-        assert!(lines.iter().any(|line| line.name == "python" && line.health == Health::Fail));
+        assert!(lines.iter().any(|line| line.name == "python" && line.health == health));
     }
 }

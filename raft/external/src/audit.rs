@@ -7,6 +7,7 @@
 
 use crate::exchange::{self, Breach, Exchange, ask};
 use crate::process::{self, Process};
+use crate::wire::Line;
 use raft::core::Server;
 use scenario::Ending;
 use scenario::external::{self, FinishedRun, Sample};
@@ -74,6 +75,14 @@ impl Incarnation {
         self.replay(&mut exchange::start_process()?, process::new_id())
     }
 
+    /// Returns whether a new process answers all lines so far, and then this one.
+    pub(crate) fn answers_alone(&self, line: &Line) -> bool {
+        let Ok(mut process) = exchange::start_process() else { return false };
+        let mut lines = self.history.iter().map(|old| old.line.clone()).chain([line.to_json()]);
+        let id = process::new_id();
+        lines.all(|line| ask(&mut process, Some(id), line).is_ok())
+    }
+
     /// A second replay shows whether the process's past can explain a difference.
     fn check(&self) -> Result<(), Breach> {
         let Some(first) = self.replay_alone()? else { return Ok(()) };
@@ -87,7 +96,7 @@ impl Incarnation {
 
 const ALONE_AGREES: &str = "A server's answers should depend only on the lines about it. Two such \
                             replays agree, so look for memory that servers share or that survives \
-                            a crash: a global, a class attribute or a default argument.";
+                            a crash: a global, a static field, or in Python a class attribute.";
 const ALONE_DIFFERS: &str = "A server's answers should depend only on the lines about it. Two such \
                              replays differ too, so look for a clock, random numbers, threads, or \
                              a loop whose order depends on hashes or addresses.";
@@ -136,7 +145,6 @@ impl Candidates {
 
 /// Returns how a run should end instead, if a replay differs.
 pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
-    crate::core::release_process();
     let candidates = CANDIDATES.take();
     if !run.needs_review {
         return None;

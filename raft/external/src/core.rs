@@ -23,6 +23,9 @@ use std::rc::Rc;
 /// A report shows this many characters of a string among a server's fields.
 const MAX_SHOWN_CHARS: usize = 24;
 
+const SAME_STEP: &str =
+    "It should answer a request or a proposal in the step in which it arrives, and in no other.";
+
 thread_local! {
     /// The process of this thread's run. One that has breached the protocol is not used again.
     static PROCESS: RefCell<Option<Process>> = const { RefCell::new(None) };
@@ -90,7 +93,7 @@ impl Core {
     /// Sends `start` or an input.
     fn advance(&mut self, line: &Line, input: Option<&Input>, out: &mut Vec<Effect>) {
         self.fields.take();
-        let (exchange, answer) = self.ask(line).unwrap_or_else(|breach| breach.end_run());
+        let (exchange, answer) = self.ask(line).unwrap_or_else(|breach| self.fail(breach, line));
         let exchange = Rc::new(exchange);
         self.incarnation.history.push(exchange.clone());
 
@@ -101,8 +104,16 @@ impl Core {
         if let Some(exception) = answer.error {
             raise(exception, input);
         }
-        let Some(state) = answer.state else { exchange.missing_field("state").end_run() };
+        let Some(state) = answer.state else { self.fail(exchange.missing_field("state"), line) };
         self.state = state.into();
+
+        let is_answer = |effect: &wire::Effect| {
+            matches!(effect, wire::Effect::Accept { .. } | wire::Effect::Refuse { .. })
+        };
+        if matches!(line, Line::Propose { .. }) && !answer.effects.iter().any(is_answer) {
+            let sentence = "The core answered `propose` with neither `accept` nor `refuse`.";
+            self.fail(exchange.breach(sentence.to_owned(), SAME_STEP), line);
+        }
 
         for effect in answer.effects {
             match self.convert(effect, input) {
@@ -110,13 +121,20 @@ impl Core {
                 Err(Misplaced { effect, line_type }) => {
                     let sentence =
                         format!("The core's answer has `{effect}` without a `{line_type}`.");
-                    let expected = "It should answer a request or a proposal in the step in which \
-                                    it arrives, and in no other.";
-                    exchange.breach(sentence, expected).end_run()
+                    self.fail(exchange.breach(sentence, SAME_STEP), line)
                 }
             }
         }
         self.check_log(&exchange);
+    }
+
+    fn fail(&self, mut breach: Breach, line: &Line) -> ! {
+        if breach.is_final_exit() && self.incarnation.answers_alone(line) {
+            let finding = "In a new process, this server answers the same lines. Look for memory \
+                           that servers share, such as a global.";
+            breach = breach.quoting("alone", finding);
+        }
+        breach.about(self.incarnation.me).end_run()
     }
 
     /// Returns the driver's form of an effect, if it has one, and applies writes to the log.

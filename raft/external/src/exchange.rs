@@ -2,15 +2,17 @@
 
 use crate::monitor::{Hang, MAX_ERROR_BYTES};
 use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
-use crate::wire::{Answer, Effect, Line, VERSION};
+use crate::wire::{Answer, Effect, Line, VERSION, line_type};
+use raft::core::Server;
 use scenario::Ending;
 use scenario::external::{self, Quote};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A report quotes this much of a line.
 const MAX_QUOTE_BYTES: usize = 480;
-/// A report quotes this many of the last lines of standard error.
-const MAX_ERROR_LINES: usize = 6;
+/// A report quotes this many lines from the start of standard error, and from its end.
+const FIRST_ERROR_LINES: usize = 8;
+const LAST_ERROR_LINES: usize = 4;
 const SHAPE: &str = "It should answer each line with one line of JSON, as labs/book/src/\
                      core-protocol.md describes, and print everything else to standard error.";
 
@@ -31,13 +33,16 @@ pub(crate) struct Breach {
     quotes: Vec<Quote>,
     /// Whether the machine could have caused it, for example by running out of memory.
     may_be_machine: bool,
+    /// All that the program has written to standard error in this exchange.
+    errors: String,
 }
 
 impl Exchange {
     /// Returns a breach that quotes this exchange.
     pub(crate) fn breach(&self, sentence: String, expected: &'static str) -> Breach {
         let quotes = vec![Quote::new("sent", excerpt(&self.line))];
-        let breach = Breach { sentence, expected, quotes, may_be_machine: false };
+        let breach =
+            Breach { sentence, expected, quotes, may_be_machine: false, errors: String::new() };
         breach.quoting("answer", &self.answer)
     }
 
@@ -63,7 +68,21 @@ impl Breach {
         external::breach(self.sentence, self.expected, &self.quotes)
     }
 
+    /// Names the server that the line was about.
+    pub(crate) fn about(mut self, server: Server) -> Breach {
+        self.quotes.insert(0, Quote::new("server", server.to_string()));
+        self
+    }
+
+    /// Returns whether the program has exited in a run that will not be repeated.
+    pub(crate) fn is_final_exit(&self) -> bool {
+        self.may_be_machine && external::is_retry()
+    }
+
     pub(crate) fn end_run(self) -> ! {
+        if self.is_final_exit() {
+            labrpc::print(format_args!("{}", self.errors), true);
+        }
         external::end_run(self.into_ending())
     }
 }
@@ -72,7 +91,10 @@ impl Breach {
 pub(crate) fn start_process() -> Result<Process, Breach> {
     let command = external::command().expect("the core is installed only if there is a command");
     let mut process = Process::spawn(command).unwrap_or_else(|error| {
-        external::give_up(format!("Cannot start the core `{command}`: {error}"))
+        external::give_up(format!(
+            "Cannot start the core `{command}`: {error}. Check that it is built or installed. For a \
+             program in the starter's root folder, write ./NAME"
+        ))
     });
 
     let result = greet(&mut process);
@@ -127,7 +149,7 @@ pub(crate) fn ask(
         }
         Err(reason) => Err(unanswered(&exchange, reason)),
     };
-    let mut answer: Answer = parsed.map_err(|breach| with_errors(breach, &errors))?;
+    let mut answer: Answer = parsed.map_err(|breach| with_errors(breach, errors.clone()))?;
 
     sort_sends(&mut answer.effects);
     let mut hasher = DefaultHasher::new();
@@ -189,17 +211,16 @@ fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
 }
 
 /// Quotes standard error. Python says why it stopped at the end, and Go at the start.
-fn with_errors(mut breach: Breach, errors: &str) -> Breach {
+fn with_errors(mut breach: Breach, errors: String) -> Breach {
     let mut lines: Vec<&str> = errors.lines().filter(|line| !line.trim().is_empty()).collect();
     lines.dedup();
-    if lines.len() > MAX_ERROR_LINES {
-        let half = MAX_ERROR_LINES / 2;
-        lines.splice(half..lines.len() - half, ["…"]);
+    if lines.len() > FIRST_ERROR_LINES + LAST_ERROR_LINES {
+        lines.splice(FIRST_ERROR_LINES..lines.len() - LAST_ERROR_LINES, ["…"]);
     }
     for (number, line) in lines.into_iter().enumerate() {
         breach = breach.quoting(if number == 0 { "stderr" } else { "" }, line.trim());
     }
-    breach
+    Breach { errors, ..breach }
 }
 
 /// Orders the sends between two writes: the first one to each server, then the second, and so on.
@@ -227,12 +248,6 @@ fn sort_sends(effects: &mut [Effect]) {
             effects[position] = send;
         }
     }
-}
-
-/// Returns the `type` of one of the kit's lines.
-pub(crate) fn line_type(line: &str) -> &str {
-    let rest = line.split_once("\"type\":\"").map_or("", |(_, rest)| rest);
-    rest.split('"').next().unwrap_or_default()
 }
 
 pub(crate) fn excerpt(text: &str) -> String {

@@ -2,7 +2,7 @@
 //! what it reads and writes.
 //!
 //! - `wire`: the lines, as types
-//! - `process`, `monitor`: starting the program, and stopping it if it does not answer
+//! - `family`, `process`, `monitor`: starting the program, and stopping it if it does not answer
 //! - `exchange`: one line and its answer, and the report if that goes wrong
 //! - `core`: a server in the program, which tests use like a core in Rust
 //! - `audit`: replays servers alone, to detect shared state and other nondeterminism
@@ -17,6 +17,7 @@
 mod audit;
 mod core;
 mod exchange;
+mod family;
 mod monitor;
 mod process;
 mod wire;
@@ -29,7 +30,10 @@ use raft::isolated_core::ExternalCore;
 pub fn install() {
     if scenario::external::command().is_some() {
         monitor::start();
-        scenario::external::install(audit::review);
+        scenario::external::install(|run| {
+            core::release_process();
+            audit::review(run)
+        });
         raft::isolated_core::use_external_cores(start);
     }
 }

@@ -4,7 +4,7 @@
 //! A busy machine never causes a verdict: a program is stopped for the CPU time that it has used,
 //! or because it was asleep at every check. In all other cases, the watchdog abandons the run.
 
-use crate::process::Family;
+use crate::family::Family;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::process::ExitStatus;
@@ -78,7 +78,7 @@ impl Watch {
         let mut wait = lock(&self.wait);
         let mut line_type = std::mem::take(&mut wait.line_type);
         line_type.clear();
-        line_type += crate::exchange::line_type(line);
+        line_type += crate::wire::line_type(line);
         *wait = Wait { is_active: true, line_type, ..Wait::default() };
     }
 

@@ -1,11 +1,10 @@
 //! A running program, and the pool that keeps it between the runs of a test.
-//!
-//! Invariant: no process outlives the test program, even if that is killed.
 
+use crate::family::Family;
 use crate::monitor::{Hang, Watch};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tempfile::NamedTempFile;
@@ -126,43 +125,5 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.watch.kill();
-    }
-}
-
-/// A program and all processes that it starts.
-pub(crate) struct Family {
-    pub(crate) program: Child,
-    /// Leads their process group, and kills it as soon as its standard input is closed. The system
-    /// does that even if the test program is killed.
-    #[cfg(unix)]
-    guard: Child,
-}
-
-impl Family {
-    #[cfg(unix)]
-    fn spawn(mut command: Command) -> io::Result<Family> {
-        use std::os::unix::process::CommandExt;
-
-        let mut guard = Command::new("/bin/sh");
-        guard.args(["-c", "read line; kill -s KILL 0"]).process_group(0);
-        let mut guard =
-            guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        match command.process_group(guard.id() as i32).spawn() {
-            Ok(program) => Ok(Family { program, guard }),
-            Err(error) => guard.wait().and(Err(error)),
-        }
-    }
-
-    #[cfg(not(unix))]
-    fn spawn(mut command: Command) -> io::Result<Family> {
-        Ok(Family { program: command.spawn()? })
-    }
-
-    /// Errors mean that a process has exited already.
-    pub(crate) fn kill(&mut self) {
-        #[cfg(unix)]
-        let _ = self.guard.wait();
-        let _ = self.program.kill();
-        let _ = self.program.wait();
     }
 }

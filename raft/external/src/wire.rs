@@ -275,6 +275,12 @@ where
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
+/// Returns the `type` of one of the kit's lines.
+pub(crate) fn line_type(line: &str) -> &str {
+    let rest = line.split_once("\"type\":\"").map_or("", |(_, rest)| rest);
+    rest.split('"').next().unwrap_or_default()
+}
+
 // ---- From the kit -------------------------------------------------------------------------------
 
 impl Line {

@@ -4,7 +4,7 @@
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::socket::with_short_path;
 use super::{RequestHandler, cpu};
-use crate::external::{self, end_run, give_up};
+use crate::early_end::{end_run, give_up};
 use crate::scenario::Ending;
 use crate::thread_errors::StuckThread;
 use crate::{endless_loops, guard, watchdog};
@@ -62,8 +62,8 @@ pub(crate) fn is_apart() -> bool {
 
 /// Starts a server in a separate process, which ends when the returned function is dropped. Returns
 /// `None` if servers run in this process.
-pub fn connect(seed: u64) -> Option<RequestHandler> {
-    let socket = SOCKET.get().filter(|_| !external::is_active())?;
+pub(crate) fn connect(seed: u64) -> Option<RequestHandler> {
+    let socket = SOCKET.get()?;
     let process_number = PROCESS_COUNT.get() + 1;
     PROCESS_COUNT.set(process_number);
     let seed = Stream::new(seed, &format!("process {process_number}")).draw(0..=u64::MAX);

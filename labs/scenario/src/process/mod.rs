@@ -44,7 +44,7 @@ pub mod socket;
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 use connection as serve;
 
-pub use connection::connect;
+pub(crate) use connection::connect;
 use connection::reject;
 pub(crate) use connection::{is_apart, use_cores};
 pub(crate) use serve::serve;

@@ -8,7 +8,7 @@ const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes require
                                    glibc; omit --cores to run them in one process";
 
 /// Returns `None`, because servers always run in this process.
-pub fn connect(_seed: u64) -> Option<RequestHandler> {
+pub(crate) fn connect(_seed: u64) -> Option<RequestHandler> {
     None
 }
 

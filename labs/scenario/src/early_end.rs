@@ -1,0 +1,81 @@
+//! How code in another process ends the run of the thread that is waiting for it.
+
+use crate::guard;
+use crate::scenario::{Ending, Expectation, unmet};
+use labrpc_sim::Abort;
+use std::cell::RefCell;
+
+/// The source of the expectations that [`breach`] creates.
+const PROTOCOL: &str = "the core protocol";
+const QUOTE_LABELS: [&str; 8] =
+    ["server", "alone", "sent", "answer", "at", "replayed", "stderr", ""];
+
+thread_local! {
+    /// How the code under test ended this thread's run.
+    static ENDING: RefCell<Option<Ending>> = const { RefCell::new(None) };
+}
+
+/// A line that a report quotes.
+#[derive(Debug)]
+pub struct Quote {
+    label: &'static str,
+    text: String,
+}
+
+impl Quote {
+    /// Creates a quote. `label` is one of those in `QUOTE_LABELS`.
+    pub fn new(label: &'static str, text: String) -> Quote {
+        Quote { label, text: tracecheck::escape_control(&text) }
+    }
+
+    /// Returns the quoted text.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+}
+
+/// Ends this run without judging it.
+pub fn give_up(reason: String) -> ! {
+    guard::give_up(reason.clone());
+    std::panic::resume_unwind(Box::new(reason))
+}
+
+/// Ends this run. The simulation stops as it does after a panic.
+pub fn end_run(ending: Ending) -> ! {
+    // Explorations catch the panic, and report its message.
+    let message = match &ending {
+        Ending::Expectation(expectation) => expectation.sentence.clone(),
+        Ending::Aborted(Abort::Panic { message, .. }) => message.clone(),
+        _ => "the code ended its process".to_owned(),
+    };
+    ENDING.set(Some(ending));
+    std::panic::resume_unwind(Box::new(message))
+}
+
+/// Returns the ending for a program that has breached the protocol.
+pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
+    let lines: Vec<String> =
+        quotes.iter().map(|Quote { label, text }| format!("{label}\t{text}")).collect();
+    let line = Some(lines.join("\n").into());
+    Ending::Expectation(Expectation { line, ..unmet(PROTOCOL, sentence, expected, Vec::new()) })
+}
+
+/// Returns the rows that quote the exchange, if this is a [`breach`].
+pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<(&'static str, String)>> {
+    let lines = expectation.line.as_ref().filter(|_| expectation.source == PROTOCOL)?;
+    let mut rows = Vec::new();
+    for (label, text) in lines.lines().filter_map(|line| line.split_once('\t')) {
+        let label = QUOTE_LABELS.into_iter().find(|known| *known == label).unwrap_or_default();
+        rows.push((label, text.to_owned()));
+    }
+    Some(rows)
+}
+
+pub(crate) fn is_breach(ending: &Ending) -> bool {
+    matches!(ending, Ending::Expectation(expectation) if expectation.source == PROTOCOL)
+}
+
+/// Returns how the code under test ended this run, if it did so in another process.
+pub(crate) fn take_ending() -> Option<Ending> {
+    ENDING.take()
+}
