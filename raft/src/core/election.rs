@@ -1,5 +1,5 @@
-//! Lab 2A: leader election (§5.2, §5.4.1) with pre-vote (thesis §9.6) and check-quorum (thesis
-//! §6.2), and heartbeats.
+//! Lab 2A: leader election (§5.2, §5.4.1) and heartbeats, with pre-vote (thesis §9.6) and
+//! check-quorum (thesis §6.2).
 //!
 //! Owns `term`, `vote`, `role`, `leader`, `votes` and `heard`. After every step, they must have the
 //! meaning that the chapter's table gives them, and the timers of the current role must be running.
@@ -32,12 +32,12 @@ impl Core {
         assert!(term >= self.term, "the term must never decrease: {} to {term}", self.term);
         if term > self.term {
             self.term = term;
-            // A vote binds for its whole term. Clearing it within the term could elect two leaders
-            // (§5.2).
+            // A vote binds for its whole term (§5.2).
+            // Clearing it within the term could elect two leaders.
             self.vote = None;
         }
-        // A leader has no election timer running, so without a new one it could never campaign
-        // again (§5.2).
+        // A leader has no election timer running (§5.2).
+        // Without a new one, it could never campaign again.
         if self.role == Role::Leader {
             out.push(Effect::StopTimer(Timer::Heartbeat));
             out.push(Effect::StopTimer(Timer::Quorum));
@@ -59,8 +59,7 @@ impl Core {
         self.votes = [self.me].into();
         // If these requests are lost or rejected, the timer starts the next attempt (§5.2).
         out.push(self.election_timer());
-        // Only the request has the next term: an isolated server must not raise its own (thesis
-        // §9.6).
+        // Only the request has the next term: an isolated server must keep its own (thesis §9.6).
         for to in self.membership.others(self.me) {
             out.push(Effect::Send {
                 to,
@@ -82,14 +81,12 @@ impl Core {
     pub(super) fn become_candidate(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role == Role::PreCandidate, "an election must follow a pre-vote");
         self.role = Role::Candidate;
-        // Votes of the current term may be taken already, so every election needs a new term
-        // (§5.2).
+        // Every election needs a new term: this term's votes may be taken already (§5.2).
         self.term += 1;
         self.vote = Some(self.me);
         // Pre-votes promise nothing, so they must not count as votes (thesis §9.6).
         self.votes.clear();
-        // After a split vote, a new random timeout lets one candidate retry before the others
-        // (§5.2).
+        // After a split vote, a new random timeout lets one candidate retry first (§5.2).
         out.push(self.election_timer());
         for to in self.membership.others(self.me) {
             out.push(Effect::Send { to, req: Req::Vote(self.vote_args(self.term)), now: false });
@@ -110,8 +107,7 @@ impl Core {
             Timer::Quorum,
             self.config.quorum_check..=self.config.quorum_check,
         ));
-        // The other servers' election timers are running; only a heartbeat prevents another
-        // election (§5.2).
+        // The others' election timers are running; only a heartbeat prevents an election (§5.2).
         self.on_heartbeat_timeout(out);
     }
 
@@ -133,8 +129,7 @@ impl Core {
     /// Handles the heartbeat timer: a leader sends the next heartbeats.
     // region lab2a: for as long as you are the leader, keep every other server from starting an election (§5.2)
     pub(super) fn on_heartbeat_timeout(&mut self, out: &mut Vec<Effect>) {
-        // A heartbeat claims leadership of this term, so a server that has stepped down sends none
-        // (§5.2).
+        // A heartbeat claims leadership of this term, so a former leader sends none (§5.2).
         if self.role != Role::Leader {
             return;
         }
@@ -161,16 +156,15 @@ impl Core {
         }
         self.heard.insert(self.me);
         if self.membership.is_quorum(&self.heard) {
-            // Each check needs new replies, or old ones would keep an isolated leader in office
-            // (thesis §6.2).
+            // Each check needs new replies (thesis §6.2).
+            // Old ones would keep an isolated leader in office.
             self.heard.clear();
             out.push(Effect::SetTimer(
                 Timer::Quorum,
                 self.config.quorum_check..=self.config.quorum_check,
             ));
         } else {
-            // This leader cannot commit anything. Stepping down sends its clients elsewhere (thesis
-            // §6.2).
+            // This leader cannot commit. Stepping down sends its clients elsewhere (thesis §6.2).
             self.become_follower(self.term, None, out);
         }
     }
@@ -180,8 +174,7 @@ impl Core {
     /// Handles a pre-vote request. It changes no state (thesis §9.6).
     // region lab2a: say whether you would vote for this candidate in a new term; refuse if the request's term is not new to you (thesis §9.6)
     pub(super) fn on_pre_vote(&mut self, args: VoteArgs) -> VoteReply {
-        // No term, vote or timer changes, so a server that cannot win disrupts nothing (thesis
-        // §9.6).
+        // No term, vote or timer changes, so a hopeless candidate disrupts nothing (thesis §9.6).
         let granted = args.term > self.term
             && self.leader.is_none()
             && self.is_up_to_date(args.last_index, args.last_term);
@@ -191,26 +184,25 @@ impl Core {
     /// Handles RequestVote (Figure 2).
     // region lab2a: grant your vote unless that could elect a second leader in a term, elect one that lacks a committed entry, or depose a live one (Figure 2, thesis §4.2.3)
     pub(super) fn on_vote(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
-        // The reply's term updates a stale candidate (§5.1). A live leader is not deposed (thesis
-        // §4.2.3).
+        // A live leader is not deposed (thesis §4.2.3). The term in the reply still updates a
+        // stale candidate (§5.1).
         if args.term < self.term || self.leader.is_some() {
             return VoteReply { term: self.term, granted: false };
         }
-        // Adopt the term first, even if the vote is then denied: an older vote no longer binds
-        // (§5.1).
+        // Adopt the term first, even if the vote is denied: an older vote no longer binds (§5.1).
         if args.term > self.term {
             self.become_follower(args.term, None, out);
         }
-        // One vote per term means one leader per term (§5.2). A repeated request gets the same
-        // answer.
+        // One vote per term means one leader per term (§5.2).
+        // A repeated request gets the same answer.
         let free = self.vote.is_none() || self.vote == Some(args.candidate);
         // The log check ensures that the winner has every committed entry (§5.4.1).
         let granted = free && self.is_up_to_date(args.last_index, args.last_term);
         if granted {
             self.become_follower(self.term, None, out);
             self.vote = Some(args.candidate);
-            // Only a granted vote resets the timer, or a hopeless candidate could stall the rest
-            // (Figure 2).
+            // Only a granted vote resets the timer (Figure 2). Otherwise a hopeless candidate
+            // could stall the other servers.
             out.push(self.election_timer());
         }
         VoteReply { term: self.term, granted }
@@ -241,8 +233,7 @@ impl Core {
         out: &mut Vec<Effect>,
     ) {
         if rep.term > self.term {
-            // Without the higher term, this server's pre-votes would be rejected forever (thesis
-            // §9.6).
+            // Without the higher term, all later pre-votes would be rejected too (thesis §9.6).
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::PreCandidate && args.term == self.term + 1 && rep.granted {
             // The request's term shows that this pre-vote is for the next term, not for a past one.
@@ -263,8 +254,8 @@ impl Core {
         rep: VoteReply,
         out: &mut Vec<Effect>,
     ) {
-        // A vote counts only in the term of its request; a late one could elect a second leader
-        // (§5.2).
+        // A vote counts only in the term of its request (§5.2).
+        // A late one could elect a second leader.
         if rep.term > self.term {
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::Candidate && args.term == self.term && rep.granted {
@@ -286,8 +277,7 @@ impl Core {
             // A reply may be the only way for a deposed leader to learn of the new term (§5.1).
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::Leader && args.term == self.term {
-            // A rejection also proves contact, but a reply from an earlier term does not (thesis
-            // §6.2).
+            // A rejection also proves contact, unless it is from an earlier term (thesis §6.2).
             self.heard.insert(from);
         }
     }
@@ -303,12 +293,10 @@ impl Core {
         }
     }
 
-    /// Returns whether a log with this last entry is at least as up to date as this server's log
-    /// (§5.4.1).
+    /// Returns whether a log with this last entry is at least as up to date as ours (§5.4.1).
     // region lab2a: return false exactly if the election restriction forbids a vote for a candidate with this log (§5.4.1)
     pub(super) fn is_up_to_date(&self, last_index: Index, last_term: Term) -> bool {
-        // Terms come first: a longer log may end in stale entries that were never committed
-        // (§5.4.1).
+        // Terms come first: a longer log may end in stale, uncommitted entries (§5.4.1).
         (last_term, last_index) >= (self.log.last_term(), self.log.last_index())
     }
 

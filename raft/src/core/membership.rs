@@ -22,8 +22,8 @@ use super::{
 use super::{Index, Ms, Role, Server, Timer};
 use std::ops::RangeInclusive;
 
-/// The number of rounds after which the leader gives up on a new server that has not caught up
-/// (thesis §4.2.1).
+/// The number of rounds that a new server gets to catch up (thesis §4.2.1). After that, the leader
+/// gives up on the server.
 const ROUNDS: u32 = 10;
 
 /// A membership change that this leader is carrying out.
@@ -64,8 +64,7 @@ impl Core {
     /// Switches to the log's latest configuration, after it has changed.
     // region lab4a: use the configuration that your log now prescribes; a leader tracks the progress of exactly its other members (§6)
     pub(super) fn adopt_members(&mut self) {
-        // A configuration applies as soon as it is in the log, and no longer once it is truncated
-        // (§6).
+        // A configuration applies from the moment it is appended until it is truncated (§6).
         let latest = self.log.members_at(self.log.last_index()).map(|(_, members)| members.clone());
         self.membership = latest.unwrap_or_else(|| self.first.clone());
         if self.role == Role::Leader {
@@ -83,8 +82,7 @@ impl Core {
     // region lab4a: track the server's progress, and count on nothing that it has not acknowledged (Figure 2)
     fn newcomer(&mut self, server: Server) {
         let next = self.log.last_index() + 1;
-        // A matchIndex above 0 would count entries that the server does not have towards a quorum
-        // (Figure 2).
+        // A matchIndex above 0 would count entries that the server lacks as replicated (Figure 2).
         let fresh =
             Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
         self.progress.insert(server, fresh);
@@ -117,8 +115,7 @@ impl Core {
             return;
         }
         let before = self.membership.clone();
-        // As voters, servers with empty logs could block commits until they have caught up (thesis
-        // §4.2.1).
+        // As voters, empty servers could block commits until they have caught up (thesis §4.2.1).
         let newcomers =
             wanted.voters().difference(before.voters()).chain(before.learners()).copied();
         let with_learners = before.clone().with_learners(newcomers);
@@ -143,13 +140,12 @@ impl Core {
     // region lab4a: return true once no other configuration, from you or from an earlier leader, can still compete with the one in force (thesis §4.1 and its 2015 erratum)
     fn is_settled(&self) -> bool {
         let latest = self.log.members_at(self.log.last_index()).map_or(0, |(index, _)| *index);
-        // Otherwise an unfinished change, even another leader's, could allow disjoint quorums
-        // (thesis §4.1).
+        // Only one change at a time (thesis §4.1). An unfinished change, even another leader's,
+        // could otherwise allow disjoint quorums.
         latest <= self.commit && self.log.term_at(self.commit) == Some(self.term)
     }
 
-    /// Takes the next step of a membership change, if possible. Called on the leader after every
-    /// step.
+    /// Continues a membership change, if possible. Called on the leader after every step.
     // region lab4a: bring a change to its end, one safe step at a time, even if another leader began it; then answer the request, and keep leading only if you are a voter (§6)
     pub(super) fn go_on_with_change(&mut self, out: &mut Vec<Effect>) {
         if !self.is_settled() {
@@ -163,8 +159,8 @@ impl Core {
         if let Some(change) = self.change.take() {
             let done = change.given_up.map_or(&change.wanted, |_| &change.before);
             if *done == self.membership {
-                // Answer only now: until the final configuration is committed, the old servers are
-                // needed (§6).
+                // Answer only now (§6): the old servers are needed until the final configuration
+                // is committed.
                 let result =
                     change.given_up.map_or(Ok(()), |server| Err(ChangeError::Behind { server }));
                 out.push(Effect::StopTimer(Timer::CatchUp));
@@ -183,16 +179,14 @@ impl Core {
         }
     }
 
-    /// Continues a change whose new servers are still learners. They become voters once they have
-    /// caught up.
+    /// Continues a change whose new servers are learners. They become voters once they catch up.
     // region lab4a: promote the new servers once they will not delay commits, even if clients never stop writing (thesis §4.2.1)
     fn go_on_with_newcomers(&mut self, mut change: Changing, out: &mut Vec<Effect>) {
-        // The goal is fixed for each round, because under load the end of the log keeps moving
-        // (thesis §4.2.1).
+        // Each round has a fixed goal, because under load the log keeps growing (thesis §4.2.1).
         let is_behind = self.newcomers(&change).any(|server| self.matched(server) < change.goal);
         if !is_behind && !change.slow {
-            // Switching directly would let the old and the new majority each elect a leader (Figure
-            // 10, §6).
+            // A direct switch would let the old and the new majority each elect a leader, as
+            // Figure 10 shows (§6).
             let joint = self.membership.clone().joint(change.wanted.voters().iter().copied());
             let joint = joint.with_learners(change.wanted.learners().iter().copied());
             self.change = Some(change);
@@ -214,8 +208,7 @@ impl Core {
         let Some(mut change) = self.change.take() else { return };
         let progress =
             |server| self.progress.get(&server).map_or(0, |other| other.matched + other.received.1);
-        // Use the minimum, so that progress on one server does not hide another server that is
-        // down.
+        // Use the minimum, so that one server's progress does not hide another that is down.
         let progress_now = self.newcomers(&change).map(progress).min().unwrap_or(0);
         change.slow = true;
         change.rounds += u32::from(progress_now == change.had);
@@ -236,8 +229,7 @@ impl Core {
     // region lab4a: answer each request in progress with what you know, and leave nothing of it behind; a transfer counts as successful (§6, thesis §3.10)
     pub(super) fn stop_leading(&mut self, out: &mut Vec<Effect>) {
         if let Some(change) = self.change.take() {
-            // The next leader may complete or discard the change, so success cannot be reported
-            // (§6).
+            // The next leader may complete or discard the change, so do not report success (§6).
             let error = ChangeError::NotLeader(NotLeader { leader: self.leader });
             out.push(Effect::StopTimer(Timer::CatchUp));
             out.push(Effect::Settled { id: change.id, result: Err(error) });
@@ -250,8 +242,7 @@ impl Core {
 
     // ---- Leadership transfer --------------------------------------------------------------------
 
-    /// Handles a request to transfer leadership. If `to` is `None`, this leader chooses the
-    /// successor.
+    /// Handles a request to transfer leadership. If `to` is `None`, this leader picks a successor.
     // region lab4a: start a transfer that ends within `shortest_timeout`, or refuse it as `ChangeError` describes (thesis §3.10)
     pub(super) fn on_transfer(&mut self, id: u64, to: Option<Server>, out: &mut Vec<Effect>) {
         let to = to.or_else(|| self.successor());
@@ -263,8 +254,8 @@ impl Core {
             Some(to) if to == self.me => Ok(()),
             Some(to) if self.membership.is_voter(to) => {
                 self.transfer = Some(Transfer { id, to, told: false });
-                // Proposals wait during a transfer, so it must end even if the successor is down
-                // (thesis §3.10).
+                // A transfer must end even if the successor is down (thesis §3.10), because
+                // proposals wait for it.
                 out.push(Effect::SetTimer(Timer::Transfer, self.shortest_timeout()));
                 return;
             }
@@ -305,8 +296,7 @@ impl Core {
     /// Steps down after a completed change that removed this server from the voters.
     // region lab4a: stop leading, without making the cluster wait for an election timeout (§6; thesis §4.2.2)
     fn leave(&mut self, out: &mut Vec<Effect>) {
-        // Without a successor, the cluster would have no leader for an election timeout (thesis
-        // §3.10).
+        // Without a successor, the cluster has no leader for an election timeout (thesis §3.10).
         if let Some(to) = self.successor() {
             self.tell_to_lead(to, out);
         }
@@ -318,8 +308,7 @@ impl Core {
         out.push(Effect::Send { to, req: Req::TimeoutNow(args), now: false });
     }
 
-    /// Handles TimeoutNow, which the leader of this term sends to transfer leadership to this
-    /// server.
+    /// Handles TimeoutNow, with which the leader of this term transfers leadership to this server.
     // region lab4a: start an election at once that can succeed although the leader is alive (`Req::VoteNow`), unless the message is stale or you are not a voter (thesis §3.10)
     pub(super) fn on_timeout_now(&mut self, args: TimeoutArgs, out: &mut Vec<Effect>) {
         if args.term != self.term
@@ -332,8 +321,7 @@ impl Core {
         self.role = Role::PreCandidate;
         self.leader = None;
         self.become_candidate(out);
-        // The voters still hear from the leader, so they would reject a plain RequestVote (thesis
-        // §4.2.3).
+        // The voters still hear from the leader, and would reject a plain request (thesis §4.2.3).
         for effect in &mut out[first_effect..] {
             if let Effect::Send { req, .. } = effect
                 && let Req::Vote(args) = req
@@ -349,8 +337,8 @@ impl Core {
         if args.term > self.term {
             self.leader = None;
         }
-        // The log check still applies: TimeoutNow may have been delayed while more was committed
-        // (§5.4.1).
+        // The log check still applies (§5.4.1): more entries may have been committed while
+        // TimeoutNow was delayed.
         self.on_vote(args, out)
     }
 

@@ -91,8 +91,7 @@ pub enum Effect {
         to: Server,
         /// The request.
         req: Req,
-        /// Send the request without waiting for writes. Only allowed for a leader's AppendEntries
-        /// (thesis §10.2.1).
+        /// Send without waiting for writes. Only for a leader's AppendEntries (thesis §10.2.1).
         now: bool,
     },
     /// Reply to a request.
@@ -106,16 +105,15 @@ pub enum Effect {
     SetTimer(Timer, RangeInclusive<Ms>),
     /// Stop the timer.
     StopTimer(Timer),
-    /// Answer a proposal with the position of its log entry, or report that this server is not the
-    /// leader.
+    /// Answer a proposal with its position in the log, or report that this server does not lead.
     Answer {
         /// Identifies the proposal.
         id: u64,
         /// The index and term of the entry. It is not committed yet and may never be.
         result: Result<(Index, Term), NotLeader>,
     },
-    /// Answer a read with an index. Once the service has applied all entries up to it, a read is
-    /// linearizable.
+    /// Answer a read with an index. The read is linearizable once the service has applied all
+    /// entries up to that index.
     ReadAt {
         /// Identifies the read.
         id: u64,
@@ -186,8 +184,7 @@ pub enum ChangeError {
     /// this one started.
     #[error(transparent)]
     NotLeader(#[from] NotLeader),
-    /// The previous change is not complete, or the leader has not committed an entry in its term
-    /// yet.
+    /// The previous change is incomplete, or the leader has not yet committed an entry in its term.
     #[error("another change is in progress, or the leader was just elected; retry in a moment")]
     Busy,
     /// A server did not catch up with the log in time. The membership is unchanged.
@@ -246,11 +243,11 @@ pub enum Req {
     Append(AppendArgs),
     /// InstallSnapshot (Figure 13).
     Install(InstallArgs),
-    /// TimeoutNow: tells the target of a leadership transfer to start an election immediately
-    /// (thesis §3.10).
+    /// TimeoutNow (thesis §3.10): tells the target of a leadership transfer to start an election
+    /// without waiting for its timer.
     TimeoutNow(TimeoutArgs),
-    /// RequestVote from a server that received TimeoutNow. Voters handle it even if the leader is
-    /// alive.
+    /// RequestVote from a server that received TimeoutNow. Voters handle it even if they still
+    /// hear from the leader.
     VoteNow(VoteArgs),
 }
 
@@ -382,8 +379,7 @@ pub struct InstallReply {
 }
 
 impl Req {
-    /// Returns the request's term; for a pre-vote, the term in which the candidate would start an
-    /// election.
+    /// Returns the request's term; for a pre-vote, the term of the election that would follow.
     pub fn term(&self) -> Term {
         match self {
             Req::PreVote(args) | Req::Vote(args) | Req::VoteNow(args) => args.term,
@@ -430,8 +426,7 @@ impl Rep {
 }
 
 impl AppendArgs {
-    /// Returns whether this is a plain heartbeat. It refers to no log entry, so every log accepts
-    /// it.
+    /// Returns whether this is a plain heartbeat. It refers to no entry, so every log accepts it.
     pub fn is_bare(&self) -> bool {
         self.prev_index == 0 && self.entries.is_empty()
     }

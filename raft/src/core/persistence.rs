@@ -16,25 +16,23 @@ impl Core {
         let hard = (self.hard() != before).then(|| Write::Hard(self.hard()));
         // Recovery replays the changes, so all of them are needed, in their original order.
         let writes = hard.into_iter().chain(changes.into_iter().map(Write::Log));
-        // Writes go first: a vote or an acknowledgement is a promise that must survive a crash
-        // (Figure 2).
+        // Writes go first (Figure 2): a vote or an acknowledgement is a promise, and it must
+        // survive a crash.
         effects.splice(0..0, writes.map(Effect::Write));
     }
 
     /// Restores the on-disk state at startup. The service starts empty.
     // region lab2c: resume with all that this server promised before its crash; from lab 2D on, there may be a snapshot, which both Raft and the service need (Figure 2, persistent state)
     pub(super) fn recover(&mut self, saved: Saved, out: &mut Vec<Effect>) {
-        // Other servers rely on the votes and entries that this server acknowledged before (Figure
-        // 2).
+        // Other servers rely on the votes and entries that this server acknowledged (Figure 2).
         self.term = saved.hard.term;
         self.vote = saved.hard.vote;
         self.log = saved.log;
         if let Some(snap) = saved.snap {
-            // The crash may have come after the snapshot was written but before the log was
-            // compacted (§7).
+            // The server may have crashed between writing the snapshot and compacting (§7).
             self.log.compact((snap.index, snap.term));
-            // A snapshot covers only committed entries, and they can no longer be applied one by
-            // one (§7).
+            // A snapshot covers only committed entries (§7), and they can no longer be applied
+            // one at a time.
             self.commit = snap.index;
             self.applied = snap.index;
             // As a leader, this server may have to send the snapshot to a follower (Figure 13).

@@ -16,8 +16,8 @@ pub struct Membership {
     learners: BTreeSet<Server>,
 }
 
-/// Configurations are compared after every step. Most have consecutive IDs, which need no
-/// iteration.
+/// Configurations are compared after every step. Most have consecutive IDs, which can be compared
+/// without iterating.
 impl PartialEq for Membership {
     fn eq(&self, other: &Self) -> bool {
         let same = |first: &BTreeSet<Server>, second: &BTreeSet<Server>| {
@@ -49,8 +49,7 @@ impl Membership {
         Membership { learners, ..self }
     }
 
-    /// Returns the joint configuration for the transition from `self`, which must be simple, to
-    /// `voters`.
+    /// Returns the joint configuration that leads from `self`, which must be simple, to `voters`.
     pub fn joint(self, voters: impl IntoIterator<Item = Server>) -> Self {
         let outgoing = self.voters.clone();
         let learners = self.learners.clone();

@@ -6,8 +6,7 @@
 //! reads in that round had arrived. Reads that arrive during a round wait for the next one, so many
 //! reads share a round.
 //!
-//! The core reads no data. The service does that, once it has applied all entries up to the read
-//! index.
+//! The core reads no data. The service does, once it has applied all entries up to the read index.
 
 use super::{AppendArgs, AppendReply, Core, Effect, NotLeader};
 use super::{Role, Server};
@@ -38,8 +37,7 @@ impl Core {
             out.push(Effect::ReadAt { id, result: Err(NotLeader { leader: self.leader }) });
             return;
         }
-        // The current round started before this read arrived, so it proves nothing for it (thesis
-        // §6.4).
+        // The current round began before this read arrived, so it cannot confirm it (thesis §6.4).
         self.reads.next.push(id);
         // Restarting the round for every read would starve the earlier reads under load.
         if self.reads.now.is_empty() {
@@ -60,8 +58,7 @@ impl Core {
     /// already been updated.
     // region lab3a: record the reply if it proves something about the reads of the current round (thesis §6.4)
     pub(super) fn on_round_reply(&mut self, from: Server, args: &AppendArgs, rep: AppendReply) {
-        // A reply to an earlier round may have been sent before another leader was elected (thesis
-        // §6.4).
+        // A reply to an earlier round may predate the election of another leader (thesis §6.4).
         if self.role == Role::Leader && rep.term == self.term && args.round == self.round {
             self.reads.answered.insert(from);
         }
@@ -76,8 +73,8 @@ impl Core {
         // Until an entry from this term is committed, the commit index may be behind writes that a
         // previous leader completed (thesis §6.4).
         let has_own_commit = self.log.term_at(self.commit) == Some(self.term);
-        // Any newer leader needs a vote from this quorum, so none existed when the round began
-        // (thesis §6.4).
+        // No newer leader existed when the round began (thesis §6.4), because it would have
+        // needed a vote from this quorum.
         if !has_own_commit || !self.membership.is_quorum(&followers) {
             return;
         }
@@ -94,8 +91,7 @@ impl Core {
     // region lab3a: answer every waiting read with the leader you know, if any (§8)
     pub(super) fn drop_reads(&mut self, out: &mut Vec<Effect>) {
         let Reads { now, next, .. } = std::mem::take(&mut self.reads);
-        // No round can confirm these reads any more. The error lets their clients try the new
-        // leader (§8).
+        // No round can confirm these reads now. The error lets clients try the new leader (§8).
         for id in now.into_iter().chain(next) {
             out.push(Effect::ReadAt { id, result: Err(NotLeader { leader: self.leader }) });
         }

@@ -8,8 +8,8 @@
 //! - A new leader appends a no-op, so that entries from earlier terms are committed without waiting
 //!   for a client (thesis §6.4).
 //! - A follower that rejects entries hints at where the logs might match (end of §5.3).
-//! - The leader may pipeline entries: send more before the previous ones are acknowledged (thesis
-//!   §10.2.1).
+//! - The leader may pipeline entries (thesis §10.2.1): it sends more before the previous ones
+//!   are acknowledged.
 
 use super::{AppendArgs, AppendReply, Conflict, Core, Effect, Entry, NotLeader, Req};
 use super::{Index, Role, Server};
@@ -23,15 +23,13 @@ pub(super) struct Progress {
     /// The highest index known to be replicated on the server. Initially 0; never decreases; less
     /// than `next`. (Figure 2: matchIndex)
     pub(super) matched: Index,
-    /// The next index to send. Initially the index after the leader's last entry. (Figure 2:
-    /// nextIndex)
+    /// The next index to send (Figure 2: nextIndex). Initially just after the leader's last entry.
     pub(super) next: Index,
     /// The commit index that the server need not be sent again, capped at the last entry of the
     /// message that carried it. Set it when you send that message or when it is acknowledged. The
     /// kit only resets it to 0, and then expects `replicate` to send the commit index again.
     pub(super) told: Index,
-    /// The last index of the snapshot being sent, and how many of its bytes the server has
-    /// received.
+    /// The last index of the snapshot being sent, and how many of its bytes the server has so far.
     pub(super) received: (Index, u64),
     /// The number of unacknowledged messages; at most [`IN_FLIGHT`], or 1 while `probing`.
     pub(super) in_flight: u8,
@@ -46,8 +44,7 @@ impl Core {
     /// Initializes a new leader's replication state.
     // region lab2b: assume only what a new leader can know about the other logs, and get an entry of your term committed without waiting for a client (Figure 2, thesis §6.4)
     pub(super) fn begin_leading(&mut self, out: &mut Vec<Effect>) {
-        // Assume that the logs match; rejections correct that without resending the whole log
-        // (§5.3).
+        // Assume that the logs match; rejections correct that without resending everything (§5.3).
         let next = self.log.last_index() + 1;
         let fresh =
             Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
@@ -96,8 +93,7 @@ impl Core {
             if !has_capacity || !has_update {
                 return;
             }
-            // The entries that it needs have been compacted, so only the snapshot can replace them
-            // (§7).
+            // The entries that it needs are compacted, so only the snapshot can replace them (§7).
             if progress.next <= self.log.base().0 {
                 self.send_snapshot(to, out);
                 return;
@@ -107,13 +103,11 @@ impl Core {
             let end = prev_index + entries.len() as Index;
             progress.in_flight += 1;
             progress.told = commit.min(end);
-            // Once the logs are known to match, the next message need not wait for this one (thesis
-            // §10.2.1).
+            // Once the logs are known to match, the next message need not wait (thesis §10.2.1).
             if !progress.probing {
                 progress.next = end + 1;
             }
-            // The previous entry may be the snapshot's last one, whose term `term_at` still knows
-            // (§7).
+            // The previous entry may be the snapshot's last, whose term `term_at` knows (§7).
             let prev_term = self.log.term_at(prev_index).unwrap_or(0);
             let (term, leader, round) = (self.term, self.me, self.round);
             let args = AppendArgs { term, leader, prev_index, prev_term, entries, commit, round };
@@ -168,14 +162,13 @@ impl Core {
     }
 
     /// Handles a message that was lost or whose reply is overdue. Also called when the server has
-    /// restarted, even if no message is in flight. The kit calls `replicate` no later than the next
-    /// heartbeat.
+    /// restarted, even if no message is in flight.
+    /// The kit calls `replicate` no later than the next heartbeat.
     // region lab2b: see to it that `replicate` sends again whatever the server may not have received (§5.3: retry indefinitely)
     pub(super) fn on_entries_failed(&mut self, from: Server) {
         if let Some(progress) = self.progress.get_mut(&from) {
             progress.in_flight = progress.in_flight.saturating_sub(1);
-            // nextIndex ran ahead of the lost entries. Everything up to matchIndex has arrived
-            // (§5.3).
+            // nextIndex ran ahead of the lost entries; those up to matchIndex have arrived (§5.3).
             progress.next = progress.matched + 1;
             // The lost message may have been the only one with the latest commit index.
             progress.told = 0;
@@ -190,8 +183,8 @@ impl Core {
         if self.role != Role::Leader {
             return;
         }
-        // The leader sends entries before it has synced them, so only its durable ones count
-        // (thesis §10.2.1).
+        // The leader sends entries before it has synced them (thesis §10.2.1), so only its
+        // durable entries count.
         let own_index = self.own_index();
         let agreed = self.membership.agreed(|server| {
             if server == self.me {
@@ -200,8 +193,7 @@ impl Core {
                 self.progress.get(&server).map_or(0, |other| other.matched)
             }
         });
-        // An entry from an earlier term can be overwritten even if a quorum has it (Figure 8,
-        // §5.4.2).
+        // Even on a quorum, an entry from an earlier term can be overwritten (Figure 8, §5.4.2).
         if agreed > self.commit && self.log.term_at(agreed) == Some(self.term) {
             self.commit = agreed;
             self.apply_committed(out);
@@ -215,15 +207,15 @@ impl Core {
     /// leader. Terms and the election state have already been updated.
     // region lab2b: accept the message only if your log then matches the leader's up to its last entry, and otherwise return a hint; lose no entry that may be committed, and commit none that may be wrong (Figure 2)
     pub(super) fn on_entries(&mut self, args: AppendArgs, out: &mut Vec<Effect>) -> AppendReply {
-        // Equal terms at this index imply equal logs up to it. Check even if there are no entries
-        // (§5.3).
+        // Equal terms at this index imply equal logs up to it (§5.3).
+        // Check even if the message has no entries.
         if self.log.term_at(args.prev_index) != Some(args.prev_term) {
             let conflict = Some(self.conflict_at(args.prev_index));
             return AppendReply { term: self.term, success: false, conflict };
         }
         let end = args.prev_index + args.entries.len() as Index;
-        // Truncate only at a conflict: a delayed message must not remove acknowledged entries
-        // (Figure 2).
+        // Truncate only at a conflict (Figure 2): a delayed message must not remove entries
+        // that this server has acknowledged.
         let differs =
             |(entry, index): &(&Entry, Index)| self.log.term_at(*index) != Some(entry.term);
         let new =
@@ -232,8 +224,8 @@ impl Core {
             let entries = args.entries[(from - args.prev_index - 1) as usize..].to_vec();
             self.log.replace_from(from, entries);
         }
-        // Entries after `end` may differ from the leader's, and an old message must not undo a
-        // commit (Figure 2).
+        // Entries after `end` may differ from the leader's (Figure 2), and an old message must
+        // not undo a commit.
         if args.commit.min(end) > self.commit {
             self.commit = args.commit.min(end);
             self.apply_committed(out);
@@ -244,8 +236,7 @@ impl Core {
     /// Returns the hint for a leader whose entry at `index` is not in this log.
     // region lab2b: tell the leader where the logs might still match, as `Conflict` describes (end of §5.3)
     pub(super) fn conflict_at(&self, index: Index) -> Conflict {
-        // The hint lets the leader skip a whole term per round trip, instead of one entry (end of
-        // §5.3).
+        // The hint lets the leader skip a whole term per round trip, not one entry (end of §5.3).
         match self.log.term_at(index) {
             Some(term) => Conflict { term: Some(term), index: self.log.first_of_term_at(index) },
             None => Conflict { term: None, index: self.log.last_index() + 1 },

@@ -22,13 +22,11 @@ impl Core {
     /// Handles a snapshot that the service has taken of its state at `index`.
     // region lab2d: let the snapshot replace the start of your log, unless it is out of date or covers something that you have not delivered (§7)
     pub(super) fn on_snapshot(&mut self, index: Index, data: Vec<u8>, out: &mut Vec<Effect>) {
-        // A snapshot from the leader may have overtaken this one while the service was taking it
-        // (§7).
+        // The leader's snapshot may have overtaken this one while the service was taking it (§7).
         if index <= self.log.base().0 || index > self.applied {
             return;
         }
-        // The consistency check needs the term of the last included entry, not the current term
-        // (§7).
+        // The consistency check needs the last included entry's term, not the current term (§7).
         let Some(term) = self.log.term_at(index) else { return };
         self.keep(Snap { index, term, data }, out);
     }
@@ -44,15 +42,13 @@ impl Core {
         self.snap = Some(snap);
     }
 
-    /// Sends the next snapshot chunk to a server that needs entries that have already been
-    /// compacted.
+    /// Sends the next snapshot chunk to a server that needs entries that have been compacted.
     // region lab2d: start or resume the transfer to this server, with one chunk in flight at a time (Figure 13)
     pub(super) fn send_snapshot(&mut self, to: Server, out: &mut Vec<Effect>) {
         let Some(progress) = self.progress.get_mut(&to) else { return };
         progress.in_flight += 1;
         progress.probing = true;
-        // Resume after a lost chunk, unless a newer snapshot has replaced the one being sent
-        // (Figure 13).
+        // Resume after a lost chunk, unless a newer snapshot has replaced this one (Figure 13).
         let (snapshot_index, received) = progress.received;
         self.send_chunk(to, if snapshot_index == self.log.base().0 { received } else { 0 }, out);
     }
@@ -95,8 +91,8 @@ impl Core {
         if args.offset == 0 && self.incoming.which != snapshot_id {
             self.incoming = Incoming { which: snapshot_id, data: Vec::new() };
         }
-        // Chunks can be lost, repeated or reordered, so accept only the next one of this snapshot
-        // (Figure 13).
+        // Accept only the next chunk of this snapshot (Figure 13), because chunks can be lost,
+        // repeated or reordered.
         if self.incoming.which == snapshot_id && args.offset == self.incoming.data.len() as u64 {
             self.incoming.data.extend_from_slice(&args.data);
             if args.done {
@@ -115,13 +111,12 @@ impl Core {
     /// Installs a received snapshot.
     // region lab2d: continue as if you had applied all that the snapshot covers, and see to it that the service does too (Figure 13)
     pub(super) fn install(&mut self, snap: Snap, out: &mut Vec<Effect>) {
-        // Entries that follow a matching last entry stay: they may have been acknowledged (Figure
-        // 13, step 6).
+        // Entries that follow a matching last entry stay (Figure 13, step 6), because they may
+        // have been acknowledged.
         self.keep(snap.clone(), out);
         self.commit = snap.index;
         self.applied = snap.index;
-        // The service never receives the covered entries, so it needs their result (Figure 13, step
-        // 8).
+        // The service never gets the covered entries, so it needs the state (Figure 13, step 8).
         out.push(Effect::Restore(snap));
     }
 
@@ -155,8 +150,8 @@ impl Core {
             *in_flight = in_flight.saturating_sub(1);
         }
         if rep.installed {
-            // The reply confirms the snapshot that was sent; the leader may have a newer one by now
-            // (Figure 2).
+            // The reply confirms the snapshot that was sent (Figure 2). The leader may have a
+            // newer one by now.
             *matched = (*matched).max(args.last_index);
             *next = (*next).max(*matched + 1);
             *probing = false;

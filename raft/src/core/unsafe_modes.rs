@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub enum UnsafeMode {
     /// Skips the joint configuration: the new voters replace the old ones immediately (§6).
     NoJoint,
-    /// Skips waiting for the leader to commit an entry in its own term. Servers are added and
-    /// removed one at a time, which needs no joint configuration (thesis §4.1, without the 2015
-    /// erratum).
+    /// Skips waiting for the leader to commit an entry in its own term, as the thesis did before
+    /// its 2015 erratum (§4.1). Servers are added and removed one at a time, which needs no
+    /// joint configuration.
     NoNoopBarrier,
     /// Skips the catch-up phase: new servers count as voters in elections immediately. As with any
     /// learner, commits do not wait for them.
