@@ -134,10 +134,12 @@ impl KvClient {
         let op = Op { client_id: self.client_id, op_id: self.last_op + 1 };
         let request = Request { op, call };
         request.check_size()?;
+
         if !self.ready {
             self.clerk.await_ready().await?;
             self.ready = true;
         }
+
         self.last_op += 1;
         let recorder = self.host.recorder();
         recorder.record(Event::Invoke { op, call: Box::new(request.call.clone()) }, None, None);

@@ -44,7 +44,10 @@ pub(crate) struct LiveMachine {
 impl LiveMachine {
     /// Returns the value of a key; empty if the key does not exist.
     pub(crate) fn read(&self, key: &str) -> KvOutcome {
-        self.group.as_ref().map_or_else(|| self.unsharded.read(key), |group| group.read(key))
+        match &self.group {
+            Some(group) => group.read(key),
+            None => self.unsharded.read(key),
+        }
     }
 }
 

@@ -85,11 +85,8 @@ impl Service {
         match delivery {
             Delivery::Command { index, term, command } => {
                 self.term = term;
-                if self
-                    .machine
-                    .group
-                    .as_ref()
-                    .is_some_and(|group| group.execute_command(index, &command))
+                if let Some(group) = &self.machine.group
+                    && group.execute_command(index, &command)
                 {
                     self.applied = index;
                     return true;
@@ -100,18 +97,24 @@ impl Service {
                 true
             }
             Delivery::Snapshot(snap) => {
-                (self.applied, self.term) = (snap.index, snap.term);
-                if let Some(group) = &self.machine.group {
-                    group.restore(snap.index, &snap.data);
-                    return false;
-                }
-                self.machine.unsharded = self.hooks.restore(&snap);
-                if recorder.is_enabled() {
-                    let digest = state_digest(self.machine.keys());
-                    recorder.record(Event::StateRestored { index: snap.index, digest }, None, None);
-                }
+                self.deliver_snapshot(&snap, recorder);
                 false
             }
+        }
+    }
+
+    fn deliver_snapshot(&mut self, snap: &Snap, recorder: &Recorder) {
+        self.applied = snap.index;
+        self.term = snap.term;
+        if let Some(group) = &self.machine.group {
+            group.restore(snap.index, &snap.data);
+            return;
+        }
+
+        self.machine.unsharded = self.hooks.restore(snap);
+        if recorder.is_enabled() {
+            let digest = state_digest(self.machine.keys());
+            recorder.record(Event::StateRestored { index: snap.index, digest }, None, None);
         }
     }
 
@@ -123,6 +126,7 @@ impl Service {
         let Request { op, call } = request;
         let shard = shard_of(call.key());
         self.applied = index;
+
         if recorder.is_enabled() {
             let operation = xxh3_64(command);
             let event = Event::Executed {
@@ -137,6 +141,7 @@ impl Service {
         if let Some(group) = &self.machine.group {
             group.record_entry(index, shard);
         }
+
         for waiter in self.waiting.remove(&op).unwrap_or_default() {
             // Sending fails if the request was abandoned, in which case it needs no response.
             let _ = waiter.send(outcome.clone());

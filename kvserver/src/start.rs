@@ -120,21 +120,26 @@ impl KvServer {
         service: Service,
         start: impl FnOnce(Vec<(Server, RaftEnd)>, Deliver) -> Result<Raft, StartError>,
     ) -> Result<KvServer, StartError> {
-        let remote = |peer: &PeerEnds| {
-            (peer.server, Remote::new(host.clone(), peer.server, peer.kv.clone()))
-        };
+        let mut remotes = BTreeMap::new();
+        let mut raft_ends = Vec::new();
+        for PeerEnds { server, raft, kv } in peers {
+            remotes.insert(server, Remote::new(host.clone(), server, kv));
+            raft_ends.push((server, raft));
+        }
+
         let group = service.machine.group.clone();
         let server = KvServer(Rc::new(Shared {
             me,
             host: host.clone(),
             limits,
-            peers: peers.iter().map(remote).collect(),
+            peers: remotes,
             raft: OnceCell::new(),
             service: SharedCell::new(service),
             waiting: Cell::new(0),
             snapshot_at: Cell::new(0),
             own: Default::default(),
         }));
+
         let deliver_to = server.clone();
         let deliver = Box::new(move |delivery| {
             let has_grown =
@@ -143,10 +148,10 @@ impl KvServer {
                 deliver_to.trim_log();
             }
         });
-        let raft =
-            start(peers.into_iter().map(|peer| (peer.server, peer.raft)).collect(), deliver)?;
+        let raft = start(raft_ends, deliver)?;
         // Cannot fail: nothing else sets it.
         let _ = server.raft.set(Replica { raft, host: host.clone(), group });
+
         let announcer = server.clone();
         host.spawn(Box::pin(async move { announcer.announce().await }));
         Ok(server)

@@ -153,8 +153,6 @@ fn read_commands() -> mpsc::UnboundedReceiver<String> {
 }
 
 async fn execute_command(raft: &Raft, command: &str) -> String {
-    let leader =
-        |leader: Option<Server>| leader.map_or("-".to_owned(), |leader| leader.to_string());
     match command.split_once(' ').unwrap_or((command, "")) {
         ("propose", text) if text.len() > MAX_COMMAND_BYTES => {
             format!("the command is {} bytes long; the maximum is {MAX_COMMAND_BYTES}", text.len())
@@ -162,26 +160,30 @@ async fn execute_command(raft: &Raft, command: &str) -> String {
         ("propose", text) => match raft.propose(text.as_bytes().to_vec()).await {
             Ok((index, term)) => format!("ok {index} {term}"),
             Err(ProposeError::NotLeader(_)) => {
-                format!("notleader {}", leader(raft.state().leader_id))
+                format!("notleader {}", leader_name(raft))
             }
             Err(ProposeError::Gone) => "gone".to_owned(),
         },
-        ("state", "") => {
-            let state = raft.state();
-            let role = match state.role {
-                Role::Follower => "follower",
-                Role::PreCandidate => "preCandidate",
-                Role::Candidate => "candidate",
-                Role::Leader => "leader",
-            };
-            format!(
-                "state {} {role} {} {}",
-                state.term,
-                leader(state.leader_id),
-                state.commit_index
-            )
-        }
+        ("state", "") => describe_state(raft),
         _ => format!("unknown command `{command}`; known commands: propose TEXT, state, stop"),
+    }
+}
+
+fn describe_state(raft: &Raft) -> String {
+    let state = raft.state();
+    let role = match state.role {
+        Role::Follower => "follower",
+        Role::PreCandidate => "preCandidate",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+    };
+    format!("state {} {role} {} {}", state.term, leader_name(raft), state.commit_index)
+}
+
+fn leader_name(raft: &Raft) -> String {
+    match raft.state().leader_id {
+        Some(leader) => leader.to_string(),
+        None => "-".to_owned(),
     }
 }
 

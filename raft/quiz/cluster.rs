@@ -88,16 +88,15 @@ impl Step {
 /// in most runs.
 pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<Step>> {
     let has_disk = !matches!(part, "lab2a" | "lab2b");
+    let durability = if has_disk { Durability::Real } else { Durability::Assumed };
     let config = Config {
         replicate: part != "lab2a",
         members: part == "lab4a",
         max_entries: 2,
         max_chunk: 4,
-        ..Config::new(
-            (1..=3).map(Server),
-            if has_disk { Durability::Real } else { Durability::Assumed },
-        )
+        ..Config::new((1..=3).map(Server), durability)
     };
+
     let mut steps = BTreeMap::new();
     let mut panics = Vec::new();
     for run in 0..RUNS {
@@ -111,11 +110,15 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
             isolated: None,
             steps: &mut steps,
         };
-        panics.extend(panic::catch_unwind(AssertUnwindSafe(|| cluster.run())).err());
+        if let Err(panic) = panic::catch_unwind(AssertUnwindSafe(|| cluster.run())) {
+            panics.push(panic);
+        }
     }
-    if let Some(panic) = panics.into_iter().nth(RUNS as usize / 2) {
-        return Err(panic);
+    let tolerated_panics = RUNS as usize / 2;
+    if panics.len() > tolerated_panics {
+        return Err(panics.swap_remove(tolerated_panics));
     }
+
     let mut steps: Vec<(u64, Step)> = steps.into_values().collect();
     steps.sort_by_key(|(rank, _)| *rank);
     Ok(steps.into_iter().take(MAX_STEPS).map(|(_, step)| step).collect())
@@ -198,25 +201,17 @@ impl Cluster<'_> {
 
     fn intervene(&mut self) {
         self.schedule(50..=600, Server(1), Event::Intervention);
-        let servers = self.servers();
         let any_server = self.any_server();
-        let leaders = Vec::from_iter(
-            servers.iter().filter(|server| self.core(**server).state().role == Role::Leader),
-        );
-        let leader = leaders
-            .get(self.draw(0..=9) as usize % leaders.len().max(1))
-            .map_or(any_server, |server| **server);
+        let leader = self.any_leader().unwrap_or(any_server);
+
         match self.draw(0..=11) {
             0..=1 => self.isolated = Some(leader),
             2 => self.isolated = Some(any_server),
             3..=4 => self.isolated = None,
             5 if self.config.durability == Durability::Real => self.restart(any_server),
             6..=8 if self.config.members => {
-                let voters = Vec::from_iter(
-                    servers
-                        .into_iter()
-                        .filter(|server| *server == any_server || self.draw(0..=2) > 0),
-                );
+                let mut voters = self.servers();
+                voters.retain(|server| *server == any_server || self.draw(0..=2) > 0);
                 self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
             }
             9 if self.config.members => {
@@ -370,6 +365,13 @@ impl Cluster<'_> {
 
     fn any_server(&mut self) -> Server {
         Server(self.draw(1..=self.servers().len() as u64) as u8)
+    }
+
+    fn any_leader(&mut self) -> Option<Server> {
+        let mut leaders = self.servers();
+        leaders.retain(|server| self.core(*server).state().role == Role::Leader);
+        let choice = self.draw(0..=9) as usize % leaders.len().max(1);
+        leaders.get(choice).copied()
     }
 
     fn node(&mut self, server: Server) -> &mut QuizServer {

@@ -344,9 +344,10 @@ impl Driver {
             self.observer.skip_step(leader_commit, &after);
         }
 
-        if let Some(problem) = invariants.and_then(|invariants| {
-            invariants.broken_by(&after, self.core.log(), &effects, &mut self.delivered)
-        }) {
+        if let Some(invariants) = invariants
+            && let Some(problem) =
+                invariants.broken_by(&after, self.core.log(), &effects, &mut self.delivered)
+        {
             panic!(
                 "{} broke an invariant of Raft: {problem} (from {before:?} to {after:?}). Nothing \
                  from this step was written or sent; keep the data directory and report this bug",
@@ -388,9 +389,8 @@ impl Driver {
                 }
             }
             Effect::SetTimer(timer, range) => {
-                let ns = |ms: Ms| ms.min(MAX_TIMER).saturating_mul(1_000_000);
-                let after =
-                    Duration::from_nanos(self.host.draw(ns(*range.start())..=ns(*range.end())));
+                let range_ns = timer_nanos(*range.start())..=timer_nanos(*range.end());
+                let after = Duration::from_nanos(self.host.draw(range_ns));
                 self.timers.insert(timer, self.host.now() + after);
             }
             Effect::StopTimer(timer) => {
@@ -523,6 +523,11 @@ impl Driver {
             None => false,
         }
     }
+}
+
+/// Converts a timer's duration to nanoseconds, and limits it to [`MAX_TIMER`].
+fn timer_nanos(ms: Ms) -> u64 {
+    ms.min(MAX_TIMER).saturating_mul(1_000_000)
 }
 
 /// Returns the last index in `after + 1..=upto` that is a service's command or in a snapshot.

@@ -223,7 +223,8 @@ impl Raft {
     /// panics if the command starts with the prefix reserved for Raft's internal entries, which
     /// cannot happen with text or `labrpc` messages.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(Index, Term), ProposeError> {
-        Ok(self.submit(command, false).await.map_err(|_| ProposeError::Gone)??)
+        let result = self.submit(command, false).await.map_err(|_| ProposeError::Gone)?;
+        result.map_err(ProposeError::NotLeader)
     }
 
     /// Proposes several commands, which the leader replicates together. Returns the result of
@@ -277,7 +278,8 @@ impl Raft {
     pub async fn read(&self) -> Result<Index, ProposeError> {
         let (reader, answer) = oneshot::channel();
         self.shared.push(InboxItem::Read { reader });
-        Ok(answer.await.map_err(|_| ProposeError::Gone)??)
+        let result = answer.await.map_err(|_| ProposeError::Gone)?;
+        result.map_err(ProposeError::NotLeader)
     }
 
     /// Returns the configuration in force on this server. It might not be committed yet.

@@ -98,41 +98,62 @@ impl Invariants {
         delivered: &mut Index,
     ) -> Option<&'static str> {
         let Invariants { before, committed_term } = self;
-        let differs =
-            |old: Option<Server>, new| after.term == before.term && old.is_some() && old != new;
+        if after.term < before.term {
+            return Some("its term decreased");
+        }
+        if after.term == before.term {
+            if before.voted_for.is_some() && before.voted_for != after.voted_for {
+                return Some("it changed its vote within a term");
+            }
+            if let (Some(old), Some(new)) = (before.leader_id, after.leader_id)
+                && old != new
+            {
+                return Some("it saw two leaders in one term");
+            }
+        }
+        if after.last_term > after.term.max(before.last_term) {
+            return Some("it appended an entry from a future term");
+        }
+
+        if after.commit_index < before.commit_index {
+            return Some("its commit index decreased");
+        }
+        if after.commit_index > after.last_index {
+            return Some("its commit index is beyond its log");
+        }
         // By the Log Matching Property, one term vouches for all entries before it.
         let keeps_committed = before.commit_index < log.base().0
             || log.term_at(before.commit_index) == *committed_term;
-        let mut is_in_order = |effect: &Effect| match effect {
-            Effect::Apply { index, .. } => std::mem::replace(delivered, *index) < *index,
-            Effect::Restore(snap) => std::mem::replace(delivered, snap.index) <= snap.index,
-            _ => true,
-        };
-        let is_uncommitted = |effect: &Effect| match effect {
-            Effect::Apply { index, .. } => *index > after.commit_index,
-            Effect::Write(Write::Snapshot(snap)) => snap.index > after.commit_index,
-            Effect::Send { req: Req::Append(args), .. } => args.commit > after.commit_index,
-            _ => false,
-        };
+        if !keeps_committed {
+            return Some("it replaced a committed entry");
+        }
 
-        Some(match () {
-            () if after.term < before.term => "its term decreased",
-            () if differs(before.voted_for, after.voted_for) => "it changed its vote within a term",
-            () if after.leader_id.is_some() && differs(before.leader_id, after.leader_id) => {
-                "it saw two leaders in one term"
-            }
-            () if after.last_term > after.term.max(before.last_term) => {
-                "it appended an entry from a future term"
-            }
-            () if after.commit_index < before.commit_index => "its commit index decreased",
-            () if after.commit_index > after.last_index => "its commit index is beyond its log",
-            () if !keeps_committed => "it replaced a committed entry",
-            () if effects.iter().any(is_uncommitted) => {
-                "it treated an entry as committed too early"
-            }
-            () if !effects.iter().all(&mut is_in_order) => "it applied entries out of order",
-            () => return None,
-        })
+        if effects.iter().any(|effect| assumes_commit_beyond(effect, after.commit_index)) {
+            return Some("it treated an entry as committed too early");
+        }
+        if !effects.iter().all(|effect| advance_delivered(effect, delivered)) {
+            return Some("it applied entries out of order");
+        }
+        None
+    }
+}
+
+/// Returns whether an effect treats an entry after `commit_index` as committed.
+fn assumes_commit_beyond(effect: &Effect, commit_index: Index) -> bool {
+    match effect {
+        Effect::Apply { index, .. } => *index > commit_index,
+        Effect::Write(Write::Snapshot(snap)) => snap.index > commit_index,
+        Effect::Send { req: Req::Append(args), .. } => args.commit > commit_index,
+        _ => false,
+    }
+}
+
+/// Sets `delivered` to the index that an effect delivers. Returns `false` if it is out of order.
+fn advance_delivered(effect: &Effect, delivered: &mut Index) -> bool {
+    match effect {
+        Effect::Apply { index, .. } => std::mem::replace(delivered, *index) < *index,
+        Effect::Restore(snap) => std::mem::replace(delivered, snap.index) <= snap.index,
+        _ => true,
     }
 }
 

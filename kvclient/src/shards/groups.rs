@@ -58,23 +58,21 @@ impl Groups {
     async fn send_once(&self, server: Server, command: &Command) -> Option<Reply> {
         let host = &self.network.host;
         let shard = command.shard;
-        let step_name = variant_name(&command.step);
-        let stamp = host.recorder().record(
-            Event::ShardSend { to: server.into(), shard, what: step_name },
-            None,
-            None,
-        );
+        let what = variant_name(&command.step);
+        let event = Event::ShardSend { to: server.into(), shard, what };
+        let stamp = host.recorder().record(event, None, None);
+
         let end = self.network.connect(server, GROUP_SERVICE);
-        let call =
-            end.call_stamped(Some(stamp), GroupRpcRequest::Command { command: command.clone() });
+        let request = GroupRpcRequest::Command { command: command.clone() };
+        let call = end.call_stamped(Some(stamp), request);
         let (cause, GroupRpcResponse::Command(reply)) =
             until(&**host, host.now() + ATTEMPT_TIMEOUT, call).await?.ok()?;
-        let reply_name = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
-        host.recorder().record(
-            Event::ShardRecv { from: server.into(), shard, what: reply_name },
-            None,
-            cause,
-        );
+
+        let what = match &reply {
+            Some(reply) => variant_name(reply),
+            None => "no result".to_owned(),
+        };
+        host.recorder().record(Event::ShardRecv { from: server.into(), shard, what }, None, cause);
         reply
     }
 }

@@ -42,22 +42,20 @@ impl ConfigServer {
 impl Handlers for ConfigServer {
     async fn request(&self, request: Request) -> Response {
         let response = Handlers::request(&self.server, request.clone()).await;
-        if let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
+        let has_written = matches!(
+            response,
+            Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
+        );
+        if has_written
+            && let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
             && key == LAYOUT_KEY
-            && matches!(
-                response,
-                Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
-            )
             && self.completed_writes.borrow_mut().insert(request.op)
             && let Ok(layout) = serde_json::from_str::<Layout>(value)
         {
             self.layout.replace(Some(layout.clone()));
             let client = Node::Client(request.op.client_id);
-            self.host.recorder().record(
-                Event::LayoutStored { by: client, layout: Box::new(layout) },
-                None,
-                None,
-            );
+            let event = Event::LayoutStored { by: client, layout: Box::new(layout) };
+            self.host.recorder().record(event, None, None);
         }
         response
     }

@@ -93,20 +93,19 @@ impl GroupRpc for GroupServer {
             incoming.from,
             SHARDS - 1
         );
+
         let recorder = self.server.host.recorder();
-        let name = variant_name(&command.step);
-        recorder.record(
-            Event::ShardRecv { from: incoming.from, shard, what: name },
-            None,
-            incoming.stamp,
-        );
+        let caller = incoming.from;
+        let what = variant_name(&command.step);
+        recorder.record(Event::ShardRecv { from: caller, shard, what }, None, incoming.stamp);
+
         let reply = self.on_command(command).await;
-        let name = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
-        reply_with_stamp(recorder.record(
-            Event::ShardSend { to: incoming.from, shard, what: name },
-            None,
-            None,
-        ));
+
+        let what = match &reply {
+            Some(reply) => variant_name(reply),
+            None => "no result".to_owned(),
+        };
+        reply_with_stamp(recorder.record(Event::ShardSend { to: caller, shard, what }, None, None));
         reply
     }
 }

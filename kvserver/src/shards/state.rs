@@ -53,14 +53,9 @@ fn observe(group: &Group, shard: Shard) -> Holding {
 /// Returns what a group has of each shard, and the same as a list without the absent shards.
 fn observe_all(group: &Group) -> ([Holding; SHARDS], Vec<(Shard, Holding)>) {
     let holdings: [Holding; SHARDS] = std::array::from_fn(|shard| observe(group, shard));
-    (
-        holdings,
-        holdings
-            .into_iter()
-            .enumerate()
-            .filter(|(_, holding)| holding.status != ShardStatus::Absent)
-            .collect(),
-    )
+    let shards = holdings.into_iter().enumerate();
+    let present = shards.filter(|(_, holding)| holding.status != ShardStatus::Absent).collect();
+    (holdings, present)
 }
 
 impl GroupState {
@@ -87,11 +82,8 @@ impl GroupState {
     fn record_restored(&self) {
         let (holdings, shards) = observe_all(&self.group.borrow());
         self.recorded_holdings.replace(holdings);
-        self.recorder.record(
-            Event::ShardsRestored { index: self.applied.get(), shards },
-            None,
-            None,
-        );
+        let event = Event::ShardsRestored { index: self.applied.get(), shards };
+        self.recorder.record(event, None, None);
     }
 
     /// Returns the log entry for a command, and a receiver for the reply of its next execution on
@@ -140,11 +132,8 @@ impl ShardedState for GroupState {
         let others =
             (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
         for shard in std::iter::once(target).chain(others) {
-            self.recorder.record(
-                Event::ShardState { index, shard, holding: holdings[shard] },
-                None,
-                None,
-            );
+            let event = Event::ShardState { index, shard, holding: holdings[shard] };
+            self.recorder.record(event, None, None);
         }
     }
 
@@ -153,6 +142,7 @@ impl ShardedState for GroupState {
         else {
             return false;
         };
+
         let shard = command.shard;
         let config = command.config;
         let step = variant_name(&command.step);
@@ -161,6 +151,7 @@ impl ShardedState for GroupState {
             Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
         self.recorder.record(event, None, None);
         self.record_entry(index, shard);
+
         for (_, waiter) in self.waiters.borrow_mut().extract_if(.., |(other, _)| other == entry) {
             // Sending fails if the handler has given up.
             let _ = waiter.send(reply.clone());

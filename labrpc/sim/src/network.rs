@@ -214,6 +214,7 @@ impl Call {
         if cut {
             return self.lose(Some(&request), false, "the link is cut");
         }
+
         match self.intercept(false) {
             None => {}
             Some(Handling::Lose) => return self.lose(Some(&request), false, "dropped at random"),
@@ -229,6 +230,8 @@ impl Call {
                 latch.hold(move || call.wire.network.clone().schedule(0, move || call.serve(copy)));
             }
         }
+
+        // Draw before asking the plan, so that a skipped fault uses the same random numbers.
         if network.chance(lose_requests) {
             if network.faults.next_loss(from, to, "lose a request") {
                 return self.lose(Some(&request), false, "dropped at random");
@@ -315,6 +318,7 @@ impl Call {
         if cut {
             return self.lose(packet, true, "the link is cut");
         }
+
         match self.intercept(true) {
             None | Some(Handling::Repeat(_)) => {}
             Some(Handling::Lose) => return self.lose(packet, true, "dropped at random"),
@@ -323,24 +327,28 @@ impl Call {
                 return latch.hold(self.in_order(true, |call| call.slot.fill(result)));
             }
         }
+
         let delay = if network.chance(lose_replies) {
             if network.faults.next_loss(from, to, "lose a reply") {
                 return self.lose(packet, true, "dropped at random");
             }
             self.delay_without_loss(&delay_ns)
         } else {
-            let mut delay = network.delay(&delay_ns);
-            let (per_mille, late_ns) = late_replies;
-            if network.chance(per_mille) {
-                let extra_delay = network.draw(&late_ns);
-                if network.faults.next_loss(from, to, "delay a reply") {
-                    delay += extra_delay;
-                }
-            }
-            delay
+            network.delay(&delay_ns) + self.extra_reply_delay(late_replies)
         };
         let delay = delay + self.transmission_time(bytes, true);
         network.schedule_boxed(delay, self.in_order(true, |call| call.deliver_reply(response)));
+    }
+
+    /// Returns the additional delay of a reply, which is 0 unless it is one of the late ones.
+    fn extra_reply_delay(&self, (per_mille, late_ns): (u16, RangeInclusive<u64>)) -> u64 {
+        let network = &self.wire.network;
+        if !network.chance(per_mille) {
+            return 0;
+        }
+        let delay = network.draw(&late_ns);
+        let (from, to) = self.sender_and_receiver(true);
+        if network.faults.next_loss(from, to, "delay a reply") { delay } else { 0 }
     }
 
     fn deliver_reply(&self, response: Result<Packet<Vec<u8>>, ServerError>) {

@@ -76,13 +76,18 @@ impl Nodes {
     /// Panics if the node is already running.
     pub(crate) fn start(self: &Rc<Self>, node: Node) -> Rc<dyn Host> {
         assert!(!self.is_up(node), "{node} is already running");
+
         let previous = self.states.borrow_mut().remove(&node);
-        let incarnation =
-            Incarnation::new(node, previous.as_ref().map_or(1, |old| old.incarnation.number + 1));
-        let traced_number = previous
-            .as_ref()
-            .map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
-        let disk = previous.map_or_else(|| self.new_disk(node), |old| old.disk);
+        let (number, traced_number, disk) = match previous {
+            Some(old) => {
+                // The trace does not count an incarnation that recorded nothing.
+                let traced_number = old.traced_number + u32::from(old.recorder.last().is_some());
+                (old.incarnation.number + 1, traced_number, old.disk)
+            }
+            None => (1, 1, self.new_disk(node)),
+        };
+
+        let incarnation = Incarnation::new(node, number);
         let [key, _] = incarnation.stream_keys(self.seed);
         let recorder = Recorder::new(self.trace.clone(), node, traced_number);
         let clock = self.clock.clone();
@@ -97,6 +102,7 @@ impl Nodes {
             tokio: Rc::new(TokioNode::new(runtime.clone(), self.seed, self.refused_call.clone())),
         };
         self.states.borrow_mut().insert(node, state);
+
         Rc::new(SimHost {
             runtime,
             recorder,

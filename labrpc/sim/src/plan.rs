@@ -194,38 +194,34 @@ impl FaultCounter {
 /// Briefly describes how a link was degraded, or returns `None` if it was not.
 pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String> {
     let mut changes = Vec::new();
-    let mut note =
-        |is_worse: bool, description: String| is_worse.then(|| changes.push(description));
-    let format_ms =
-        |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
-    note(after.cut && !before.cut, "cut".to_owned());
-    note(
-        after.lose_requests > before.lose_requests,
-        format!("loses {} in 1000 requests", after.lose_requests),
-    );
-    note(
-        after.lose_replies > before.lose_replies,
-        format!("loses {} in 1000 replies", after.lose_replies),
-    );
-    note(
-        after.duplicate_requests > before.duplicate_requests,
-        format!("duplicates {} in 1000 requests", after.duplicate_requests),
-    );
-    note(
-        after.late_replies.0 > before.late_replies.0,
-        format!(
-            "delays {} in 1000 replies by {}",
-            after.late_replies.0,
-            format_ms(&after.late_replies.1)
-        ),
-    );
-    note(
-        after.delay_ns.end() > before.delay_ns.end(),
-        format!("takes {}", format_ms(&after.delay_ns)),
-    );
-    note(
-        after.failure_ns.end() > before.failure_ns.end(),
-        format!("reports failures after {}", format_ms(&after.failure_ns)),
-    );
-    (!changes.is_empty()).then(|| changes.join(", "))
+    if after.cut && !before.cut {
+        changes.push("cut".to_owned());
+    }
+
+    if after.lose_requests > before.lose_requests {
+        changes.push(format!("loses {} in 1000 requests", after.lose_requests));
+    }
+    if after.lose_replies > before.lose_replies {
+        changes.push(format!("loses {} in 1000 replies", after.lose_replies));
+    }
+    if after.duplicate_requests > before.duplicate_requests {
+        changes.push(format!("duplicates {} in 1000 requests", after.duplicate_requests));
+    }
+
+    let (late_per_mille, late_ns) = &after.late_replies;
+    if *late_per_mille > before.late_replies.0 {
+        changes.push(format!("delays {late_per_mille} in 1000 replies by {}", format_ms(late_ns)));
+    }
+    if after.delay_ns.end() > before.delay_ns.end() {
+        changes.push(format!("takes {}", format_ms(&after.delay_ns)));
+    }
+    if after.failure_ns.end() > before.failure_ns.end() {
+        changes.push(format!("reports failures after {}", format_ms(&after.failure_ns)));
+    }
+
+    if changes.is_empty() { None } else { Some(changes.join(", ")) }
+}
+
+fn format_ms(range_ns: &RangeInclusive<u64>) -> String {
+    format!("{}–{} ms", range_ns.start() / MS, range_ns.end() / MS)
 }

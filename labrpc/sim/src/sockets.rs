@@ -111,9 +111,13 @@ impl Connection {
         let direction = &directions[side];
         let from = endpoints[side].node;
         let to = endpoints[1 - side].node;
+
+        // A machine that has died retransmits nothing.
         if direction.retries.get() > 0 && endpoints[side].closes_sockets.get() == Some(false) {
             return;
         }
+
+        // A lost segment is retransmitted, with a timeout that doubles each time.
         let loss = network.links.read(from, to, |link| link.lose_requests);
         if network.links.is_cut(from, to)
             || network.is_silent(&endpoints[1 - side])
@@ -125,6 +129,7 @@ impl Connection {
             return self.deliver_after(side, timeout_ns);
         }
         direction.retries.set(0);
+
         if direction.is_broken.get() {
             return self.reset();
         }
@@ -148,8 +153,15 @@ impl Connection {
                 _ => {}
             }
         }
+
+        self.receive_due_segments(side);
+    }
+
+    /// Passes the segments that have arrived to the reader.
+    fn receive_due_segments(self: &Rc<Self>, side: usize) {
+        let direction = &self.directions[side];
         let mut in_flight = direction.in_flight.borrow_mut();
-        let now = network.clock.now();
+        let now = self.network.clock.now();
         while let Some(segment) = in_flight.front() {
             if segment.arrival_ns > now {
                 self.deliver_after(side, segment.arrival_ns - now);

@@ -62,47 +62,63 @@ impl SimulatedSystem {
         caller: Incarnation,
         address: SocketAddr,
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
-        let network = &self.network;
-        let find_listener = || self.machines.listeners.borrow().get(&address).cloned();
-        let is_unreachable = |(server, _): (Incarnation, Backlog)| {
-            network.links.is_cut(caller.node, server.node)
-                || network.links.is_cut(server.node, caller.node)
-                || network.is_silent(&server)
+        self.wait_until_reachable(caller.node, address).await;
+
+        let Some((server, backlog)) = self.listener(address) else {
+            return Err(ErrorKind::ConnectionRefused.into());
         };
+        let local_address = local_address(caller.node);
+        let [client_socket, server_socket] = sockets::pair(self.network.clone(), [caller, server]);
+        if backlog.send((Box::new(server_socket), local_address)).is_err() {
+            return Err(ErrorKind::ConnectionRefused.into());
+        }
+        Ok((Box::new(client_socket), local_address))
+    }
+
+    /// Repeats a connection request until it is accepted or refused.
+    async fn wait_until_reachable(&self, caller: Node, address: SocketAddr) {
+        let network = &self.network;
         let mut timeout_ns = SYN_TIMEOUT_NS;
         loop {
-            let to = find_listener().map_or(Node::Run, |(server, _)| server.node);
-            self.wait(
-                2 * network
-                    .delay(&network.links.read(caller.node, to, |link| link.delay_ns.clone())),
-            )
-            .await;
-            if !find_listener().is_some_and(is_unreachable) {
-                break;
+            let to = self.listener(address).map_or(Node::Run, |(server, _)| server.node);
+            let delay_ns = network.links.read(caller, to, |link| link.delay_ns.clone());
+            self.wait(2 * network.delay(&delay_ns)).await;
+            if !self.is_unreachable(caller, address) {
+                return;
             }
             self.wait(timeout_ns).await;
             timeout_ns *= 2;
         }
-        let local_address = match caller.node {
-            Node::Server(server) => SocketAddr::from(([10, 0, 0, server.0], 50_000)),
-            Node::Client(number) => {
-                SocketAddr::from(([10, 1, (number >> 8) as u8, number as u8], 50_000))
-            }
-            _ => SocketAddr::from(([10, 2, 0, 1], 50_000)),
-        };
-        let refused_error = || io::Error::from(ErrorKind::ConnectionRefused);
-        let (server, backlog) = find_listener().ok_or_else(refused_error)?;
-        let [client_socket, server_socket] = sockets::pair(network.clone(), [caller, server]);
-        backlog.send((Box::new(server_socket), local_address)).map_err(|_| refused_error())?;
-        Ok((Box::new(client_socket), local_address))
     }
+
+    fn is_unreachable(&self, caller: Node, address: SocketAddr) -> bool {
+        let Some((server, _)) = self.listener(address) else { return false };
+        self.network.links.is_cut(caller, server.node)
+            || self.network.links.is_cut(server.node, caller)
+            || self.network.is_silent(&server)
+    }
+
+    fn listener(&self, address: SocketAddr) -> Option<(Incarnation, Backlog)> {
+        self.machines.listeners.borrow().get(&address).cloned()
+    }
+}
+
+/// Returns the address from which a node's connections come.
+fn local_address(node: Node) -> SocketAddr {
+    let ip = match node {
+        Node::Server(server) => [10, 0, 0, server.0],
+        Node::Client(number) => [10, 1, (number >> 8) as u8, number as u8],
+        _ => [10, 2, 0, 1],
+    };
+    SocketAddr::from((ip, 50_000))
 }
 
 impl System for SimulatedSystem {
     fn resolve(&self, address: &str) -> io::Result<SocketAddr> {
-        let numeric_address = address
-            .strip_prefix("host")
-            .map_or_else(|| address.to_owned(), |rest| format!("10.0.0.{rest}"));
+        let numeric_address = match address.strip_prefix("host") {
+            Some(rest) => format!("10.0.0.{rest}"),
+            None => address.to_owned(),
+        };
         numeric_address.parse().map_err(|_| io::Error::new(ErrorKind::NotFound, "unknown host"))
     }
 

@@ -75,6 +75,7 @@ fn write(
         }
         std::mem::swap(&mut row, &mut after);
     }
+
     let lines = script_writer.lines.join("\n");
     Ok((format!("{}invariants\n\n{lines}\n", bounds.preamble()), states, row))
 }
@@ -88,50 +89,8 @@ struct ScriptWriter {
 impl ScriptWriter {
     /// Adds the lines for one action.
     fn add(&mut self, states: &States, row: &[u32], action: Action) {
-        let server_at = |index: u8| states.servers[index as usize];
         match action {
-            Action::Server(index, ServerAction::Timer(timer)) => {
-                self.lines.push(format!("timeout {} {}", server_at(index), timer_word(timer)));
-            }
-            Action::Server(position, ServerAction::Propose) => {
-                let index = states.summary(row, position as usize).view.log.last() + 1;
-                self.lines.push(format!("propose {} x{index}", server_at(position)));
-            }
-            Action::Server(position, ServerAction::Snapshot) => {
-                let index = states.summary(row, position as usize).delivered_index;
-                self.lines.push(format!(
-                    "snapshot {} {index} {}",
-                    server_at(position),
-                    snapshot_data(index)
-                ));
-            }
-            Action::Server(index, ServerAction::Change(voters)) => {
-                let voters: Vec<String> =
-                    states.servers_in_mask(voters).iter().map(Server::to_string).collect();
-                self.lines.push(format!("change {} voters={}", server_at(index), voters.join(",")));
-            }
-            Action::Server(index, ServerAction::Transfer(to)) => {
-                self.lines.push(format!("transfer {} {}", server_at(index), server_at(to)));
-            }
-            Action::Server(index, ServerAction::Sync(writes)) => {
-                let is_all_unsynced =
-                    states.summary(row, index as usize).unsynced_count == writes as usize;
-                let suffix =
-                    if is_all_unsynced { String::new() } else { format!(" writes={writes}") };
-                self.lines.push(format!("sync {}{suffix}", server_at(index)));
-            }
-            Action::Server(index, ServerAction::Crash(keep)) => {
-                self.lines.push(format!("crash {} keep={keep}", server_at(index)));
-                self.lines.push(format!("restart {}", server_at(index)));
-                // The crashed server is no longer waiting for replies, even to calls that had timed
-                // out.
-                let is_from_server = |packet: &&mut Packet| {
-                    packet.from == server_at(index) && matches!(packet.message, Message::Request(_))
-                };
-                for packet in self.in_flight.iter_mut().filter(is_from_server) {
-                    packet.caller = Caller::Gone;
-                }
-            }
+            Action::Server(index, action) => self.add_server_action(states, row, index, action),
             Action::Deliver(index) => {
                 let number = self.message("deliver", states, row, index);
                 self.in_flight.remove(number);
@@ -144,6 +103,45 @@ impl ScriptWriter {
             Action::Fail(index) => {
                 let number = self.message("fail", states, row, index);
                 self.in_flight[number].caller = Caller::TimedOut;
+            }
+        }
+    }
+
+    fn add_server_action(&mut self, states: &States, row: &[u32], index: u8, action: ServerAction) {
+        let server = states.servers[index as usize];
+        let summary = states.summary(row, index as usize);
+        let line = match action {
+            ServerAction::Timer(timer) => format!("timeout {server} {}", timer_word(timer)),
+            ServerAction::Propose => format!("propose {server} x{}", summary.view.log.last() + 1),
+            ServerAction::Snapshot => {
+                let upto = summary.delivered_index;
+                format!("snapshot {server} {upto} {}", snapshot_data(upto))
+            }
+            ServerAction::Change(voters) => {
+                let voters: Vec<String> =
+                    states.servers_in_mask(voters).iter().map(Server::to_string).collect();
+                format!("change {server} voters={}", voters.join(","))
+            }
+            ServerAction::Transfer(to) => {
+                format!("transfer {server} {}", states.servers[to as usize])
+            }
+            ServerAction::Sync(writes) if writes as usize == summary.unsynced_count => {
+                format!("sync {server}")
+            }
+            ServerAction::Sync(writes) => format!("sync {server} writes={writes}"),
+            ServerAction::Crash(keep) => {
+                self.abandon_calls(server);
+                format!("crash {server} keep={keep}\nrestart {server}")
+            }
+        };
+        self.lines.push(line);
+    }
+
+    /// A crashed server is no longer waiting for replies, even to calls that had timed out.
+    fn abandon_calls(&mut self, crashed: Server) {
+        for packet in &mut self.in_flight {
+            if packet.from == crashed && matches!(packet.message, Message::Request(_)) {
+                packet.caller = Caller::Gone;
             }
         }
     }
@@ -163,6 +161,7 @@ impl ScriptWriter {
             .iter()
             .rposition(is_same_message)
             .expect("every message in flight was sent");
+
         let key_of = |packet: &Packet| (packet.from, packet.to, packet.topic());
         let earlier_count =
             self.in_flight[..number].iter().filter(|other| key_of(other) == key_of(packet)).count();

@@ -74,7 +74,7 @@ impl VisitedSet {
 }
 
 fn row<'a>(rows: &'a [u32], row_ends: &[u64], number: u32) -> &'a [u32] {
-    let start = number.checked_sub(1).map_or(0, |before| row_ends[before as usize]);
+    let start = if number == 0 { 0 } else { row_ends[number as usize - 1] };
     &rows[start as usize..row_ends[number as usize] as usize]
 }
 
@@ -109,12 +109,14 @@ pub fn search(
             );
         }
     };
+
     let reached = ExplorationProgress::default();
     let observed = digest.then(FxHashSet::default);
     let mut search =
         Search { bounds, states, visited: VisitedSet::new(), reached, observable_hashes: observed };
     search.visit(&first, 0);
     let result = search.run(samples, progress);
+
     search.update_statistics();
     if let Some(observed) = &search.observable_hashes {
         let sum = observed.iter().fold(0, |sum, hash| sum ^ hash);
@@ -129,11 +131,13 @@ impl Search<'_> {
         samples: u32,
         progress: &mut dyn FnMut(&ExplorationProgress),
     ) -> SearchResult {
+        // States are numbered in the order of discovery, so the visited set is also the queue.
         let mut level_end = 1;
         let mut next = 0;
         let mut actions = Vec::new();
         let mut current = Vec::new();
         let mut successor = Vec::new();
+
         while next < self.visited.len() {
             if next == level_end {
                 self.reached.depth += 1;
@@ -142,6 +146,8 @@ impl Search<'_> {
                     return SearchResult::Unfinished(reason);
                 }
             }
+
+            // Visit every successor of the next state.
             current.clear();
             current.extend_from_slice(self.visited.row(next));
             self.states.actions(&current, &mut actions);
@@ -160,29 +166,28 @@ impl Search<'_> {
                     }
                 }
             }
+
             next += 1;
             self.reached.open = u64::from(self.visited.len() - next);
             if next.is_multiple_of(PROGRESS_INTERVAL) {
                 self.update_statistics();
                 progress(&self.reached);
             }
-            if u64::from(self.visited.len()) >= self.bounds.get("states")
-                && next < self.visited.len()
-            {
-                return SearchResult::Unfinished(format!(
-                    "the search stopped at {} states; all histories of up to {} actions were \
-                     covered, but not longer ones",
-                    self.visited.len(),
-                    self.reached.depth
-                ));
+            if let Some(reason) = self.check_state_limit() {
+                return SearchResult::Unfinished(reason);
             }
         }
+
+        SearchResult::NoViolation(self.sample_histories(samples))
+    }
+
+    /// Returns the histories of `samples` evenly spaced states, and that of the last state.
+    fn sample_histories(&mut self, samples: u32) -> Vec<Vec<Action>> {
         let last = u64::from(self.visited.len() - 1);
-        let sample_indexes = (1..=u64::from(samples) + 1)
-            .map(|index| (last * index / (u64::from(samples) + 1)) as u32);
-        SearchResult::NoViolation(
-            sample_indexes.map(|number| history(&mut self.states, &self.visited, number)).collect(),
-        )
+        let count = u64::from(samples) + 1;
+        (1..=count)
+            .map(|sample| history(&mut self.states, &self.visited, (last * sample / count) as u32))
+            .collect()
     }
 
     fn visit(&mut self, row: &[u32], parent: u32) {
@@ -196,9 +201,22 @@ impl Search<'_> {
     fn check_depth_limit(&self) -> Option<String> {
         let depth = u64::from(self.reached.depth);
         let max_depth = self.bounds.get("depth");
-        (max_depth > 0 && depth >= max_depth).then(|| {
-            format!("all histories of up to {depth} actions were covered, but not longer ones")
-        })
+        if max_depth == 0 || depth < max_depth {
+            return None;
+        }
+        Some(format!("all histories of up to {depth} actions were covered, but not longer ones"))
+    }
+
+    fn check_state_limit(&self) -> Option<String> {
+        let states = self.visited.len();
+        if u64::from(states) < self.bounds.get("states") || self.reached.open == 0 {
+            return None;
+        }
+        Some(format!(
+            "the search stopped at {states} states; all histories of up to {} actions were \
+             covered, but not longer ones",
+            self.reached.depth
+        ))
     }
 
     fn update_statistics(&mut self) {

@@ -10,8 +10,8 @@
 use crate::language::{Message, Topic};
 use crate::properties::PropertyViolation;
 use raft::core::{
-    Call, Config, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Term,
-    Timer, Write,
+    Call, Config, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Snap,
+    Term, Timer, Write,
 };
 use raft::isolated_core::TestedCore;
 use raft::release::Release;
@@ -118,9 +118,16 @@ impl ServerState {
     /// Starts a server from this disk.
     pub(crate) fn start(context: ServerContext<'_>, disk: Saved) -> Outcome {
         let (core, effects) = TestedCore::restore(context.me, context.config.clone(), disk.clone());
-        let (release, unsynced, timers, calls) = Default::default();
-        let server =
-            ServerState { core, release, disk, unsynced, timers, calls, delivered_index: 0 };
+        let server = ServerState {
+            core,
+            release: Release::default(),
+            disk,
+            unsynced: Vec::new(),
+            timers: SortedMap::default(),
+            calls: SortedMap::default(),
+            delivered_index: 0,
+        };
+
         let mut context =
             EventContext { context, out: Outcome { server, sent: Vec::new(), violation: None } };
         context.perform(effects);
@@ -229,6 +236,7 @@ impl EventContext<'_> {
         let mut peers = server.core.membership().others(me);
         server.core.step(input, &mut effects);
         let after = server.core.state();
+
         let request_of = |call: Call| server.calls.get(&call).map(|(_, req, _)| req);
         peers.extend(server.core.membership().others(me));
         if let Err(problem) = sanity::check(me, &effects, |to| peers.contains(&to), request_of) {
@@ -241,6 +249,7 @@ impl EventContext<'_> {
             );
             self.report_violation("State Machine Safety", "Figure 2", message);
         }
+
         self.perform(effects);
     }
 
@@ -259,18 +268,7 @@ impl EventContext<'_> {
                     server.unsynced.push((write, false));
                 }
                 Effect::Apply { index, .. } => self.record_delivery(index),
-                Effect::Restore(snap) => {
-                    server.delivered_index = snap.index;
-                    if snap.data != snapshot_data(snap.index).as_bytes() {
-                        let me = self.context.me;
-                        let index = snap.index;
-                        let data = String::from_utf8_lossy(&snap.data);
-                        let message = format!(
-                            "{me} delivered the state {data:?} as a snapshot at index {index}"
-                        );
-                        self.report_violation("State Machine Safety", "§7", message);
-                    }
-                }
+                Effect::Restore(snap) => self.record_restore(&snap),
                 effect @ (Effect::Send { .. } | Effect::Reply { .. }) => {
                     if let Some(effect) = server.release.offer(effect) {
                         self.send(effect);
@@ -282,6 +280,8 @@ impl EventContext<'_> {
                 | Effect::Settled { .. } => {}
             }
         }
+
+        // Mark the step's last write, because a sync ends only at the end of a step.
         let unsynced = &mut self.out.server.unsynced;
         if unsynced.len() > first
             && let Some((_, last)) = unsynced.last_mut()
@@ -298,6 +298,18 @@ impl EventContext<'_> {
             let message =
                 format!("{} delivered entry {index} after entry {before}", self.context.me);
             self.report_violation("State Machine Safety", "Figure 2", message);
+        }
+    }
+
+    fn record_restore(&mut self, snap: &Snap) {
+        let index = snap.index;
+        self.out.server.delivered_index = index;
+        if snap.data != snapshot_data(index).as_bytes() {
+            let me = self.context.me;
+            let data = String::from_utf8_lossy(&snap.data);
+            let message =
+                format!("{me} delivered the state {data:?} as a snapshot at index {index}");
+            self.report_violation("State Machine Safety", "§7", message);
         }
     }
 
@@ -345,39 +357,29 @@ impl EventContext<'_> {
 /// "updated on stable storage before responding to RPCs").
 fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
     let (me, to) = (packet.from, packet.to);
-    let has_vote = |term: Term, vote: Server| {
-        disk.hard.term > term || (disk.hard.term == term && disk.hard.vote == Some(vote))
-    };
-    let has_entry = |index: Index, term: Term| {
-        disk.snap.as_ref().is_some_and(|snap| snap.index >= index)
-            || disk.log.entry(index).is_some_and(|entry| entry.term == term)
-    };
     match &packet.message {
-        Message::Request(Req::Vote(args)) => (!has_vote(args.term, me)).then(|| {
-            format!(
-                "{me} requested a vote from {to} in term {}, but has not persisted that candidacy",
-                args.term
-            )
-        }),
-        Message::Reply(Req::Vote(args), Rep::Vote(rep)) if rep.granted => {
-            (!has_vote(args.term, args.candidate)).then(|| {
-                format!(
-                    "{me} voted for {to} in term {}, but has not persisted that vote",
-                    args.term
-                )
-            })
+        Message::Request(Req::Vote(args)) if !has_vote(disk, args.term, me) => Some(format!(
+            "{me} requested a vote from {to} in term {}, but has not persisted that candidacy",
+            args.term
+        )),
+        Message::Reply(Req::Vote(args), Rep::Vote(rep))
+            if rep.granted && !has_vote(disk, args.term, args.candidate) =>
+        {
+            let term = args.term;
+            Some(format!("{me} voted for {to} in term {term}, but has not persisted that vote"))
         }
+        // Once a later term is on the disk, its leader may have replaced what was acknowledged.
         Message::Reply(Req::Append(args), Rep::Append(rep))
             if rep.success && disk.hard.term <= args.term =>
         {
             let mut entries = args.entries.iter().zip(args.prev_index + 1..);
-            let (_, index) = entries.find(|(entry, index)| !has_entry(*index, entry.term))?;
+            let (_, index) = entries.find(|(entry, index)| !has_entry(disk, *index, entry.term))?;
             Some(format!("{me} acknowledged entry {index} to {to}, but has not persisted it"))
         }
         Message::Reply(Req::Install(args), Rep::Install(rep))
             if rep.installed
                 && disk.hard.term <= args.term
-                && !has_entry(args.last_index, args.last_term) =>
+                && !has_entry(disk, args.last_index, args.last_term) =>
         {
             let upto = args.last_index;
             Some(format!(
@@ -386,4 +388,15 @@ fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// Returns whether the disk prevents any other vote in `term`.
+fn has_vote(disk: &Saved, term: Term, vote: Server) -> bool {
+    disk.hard.term > term || (disk.hard.term == term && disk.hard.vote == Some(vote))
+}
+
+/// Returns whether the disk has this entry, in its log or in its snapshot.
+fn has_entry(disk: &Saved, index: Index, term: Term) -> bool {
+    disk.snap.as_ref().is_some_and(|snap| snap.index >= index)
+        || disk.log.entry(index).is_some_and(|entry| entry.term == term)
 }

@@ -95,12 +95,13 @@ impl States {
             max_chunk: bounds.get("chunk") as usize,
             ..Config::new(bounds.voters(), durability)
         };
+        // Without a joint configuration, servers are added and removed one at a time.
+        let max_changed_servers = match config.unsafe_mode {
+            Some(UnsafeMode::NoNoopBarrier) => 1,
+            _ => bounds.get("apart") as u32,
+        };
         let mut states = States {
-            max_changed_servers: if config.unsafe_mode == Some(UnsafeMode::NoNoopBarrier) {
-                1
-            } else {
-                bounds.get("apart") as u32
-            },
+            max_changed_servers,
             config,
             heartbeats: bounds.get("heartbeats") > 0,
             link_capacity: bounds.get("link") as usize,
@@ -111,21 +112,30 @@ impl States {
             transitions: HashMap::default(),
             servers,
         };
+
+        let row = states.initial_row(bounds)?;
+        Ok((states, row))
+    }
+
+    /// Starts all servers, and returns the resulting state with its full budget.
+    fn initial_row(&mut self, bounds: &Bounds) -> Result<Vec<u32>, PropertyViolation> {
         let (saved, commit_index) = bounds.initial_disks();
-        states.histories.insert(History::from_disks(&saved, commit_index));
+        self.histories.insert(History::from_disks(&saved, commit_index));
+
         let mut row = vec![0; SERVERS_OFFSET];
         for (index, key) in BUDGETS.iter().enumerate() {
             row[BUDGET_OFFSET + index / 8] |= (bounds.get(key) as u32) << (4 * (index % 8));
         }
-        for server in states.servers.clone() {
+
+        for server in self.servers.clone() {
             let disk = saved.get(&server).cloned().unwrap_or_default();
             let outcome =
-                scenario::run_standalone(|| ServerState::start(states.context(server), disk))
+                scenario::run_standalone(|| ServerState::start(self.context(server), disk))
                     .map_err(panic_violation)?;
-            let transition = states.intern(outcome);
+            let transition = self.intern(outcome);
             row.push(transition.server);
         }
-        Ok((states, row))
+        Ok(row)
     }
 
     fn context(&self, me: Server) -> ServerContext<'_> {
@@ -167,43 +177,52 @@ impl States {
     pub(crate) fn actions(&self, row: &[u32], out: &mut Vec<Action>) {
         out.clear();
         for index in 0..self.servers.len() as u8 {
-            let summary = self.summary(row, index as usize);
-            let mut add = |action| out.push(Action::Server(index, action));
-            for timer in summary
-                .timers
-                .iter()
-                .filter(|timer| remaining(row, timer_budget_index(**timer)) > 0)
-            {
+            self.server_actions(row, index, |action| out.push(Action::Server(index, action)));
+        }
+        self.message_actions(row, out);
+    }
+
+    /// Passes each action that is possible at one server to `add`.
+    fn server_actions(&self, row: &[u32], index: u8, mut add: impl FnMut(ServerAction)) {
+        let summary = self.summary(row, index as usize);
+        for timer in &summary.timers {
+            if remaining(row, timer_budget_index(*timer)) > 0 {
                 add(ServerAction::Timer(*timer));
             }
-            if summary.view.leader_term().is_some()
-                && remaining(row, PROPOSALS) > 0
-                && self.config.replicate
-            {
-                add(ServerAction::Propose);
-            }
-            if summary.can_snapshot && remaining(row, SNAPSHOTS) > 0 {
-                add(ServerAction::Snapshot);
-            }
-            if summary.view.leader_term().is_some() && remaining(row, CHANGES) > 0 {
-                for voters in self.changes(summary) {
-                    add(ServerAction::Change(voters));
-                }
-            }
-            if summary.view.leader_term().is_some() && remaining(row, TRANSFERS) > 0 {
-                for to in 0..self.servers.len() as u8 {
-                    add(ServerAction::Transfer(to));
-                }
-            }
-            for writes in &summary.sync_points {
-                add(ServerAction::Sync(*writes as u8));
-            }
-            if remaining(row, CRASHES) > 0 {
-                for keep in 0..=summary.unsynced_count {
-                    add(ServerAction::Crash(keep as u8));
-                }
+        }
+
+        // Requests from the service and from administrators.
+        let is_leader = summary.view.leader_term().is_some();
+        if is_leader && remaining(row, PROPOSALS) > 0 && self.config.replicate {
+            add(ServerAction::Propose);
+        }
+        if summary.can_snapshot && remaining(row, SNAPSHOTS) > 0 {
+            add(ServerAction::Snapshot);
+        }
+        if is_leader && remaining(row, CHANGES) > 0 {
+            for voters in self.changes(summary) {
+                add(ServerAction::Change(voters));
             }
         }
+        if is_leader && remaining(row, TRANSFERS) > 0 {
+            for to in 0..self.servers.len() as u8 {
+                add(ServerAction::Transfer(to));
+            }
+        }
+
+        // A sync or a crash can preserve a prefix of the unsynced writes.
+        for writes in &summary.sync_points {
+            add(ServerAction::Sync(*writes as u8));
+        }
+        if remaining(row, CRASHES) > 0 {
+            for keep in 0..=summary.unsynced_count {
+                add(ServerAction::Crash(keep as u8));
+            }
+        }
+    }
+
+    /// Adds the possible actions on the messages in flight to `out`.
+    fn message_actions(&self, row: &[u32], out: &mut Vec<Action>) {
         for (index, number) in self.in_flight(row).iter().enumerate() {
             let index = index as u8;
             let packet = self.packet(*number);
@@ -236,11 +255,13 @@ impl States {
         if let Some(violation) = &transition.violation {
             return Err(PropertyViolation::clone(violation));
         }
+
         let after = transition.server;
         let deliverable = transition.deliverable.clone();
         if after == before && deliverable.is_empty() && !matches!(key, EventKey::Fails(_)) {
             return Ok(false);
         }
+
         next[SERVERS_OFFSET + server] = after;
         if let EventKey::Server(ServerAction::Crash(_)) = key {
             self.handle_crash(next, server);
@@ -335,36 +356,43 @@ impl States {
     /// Returns the effect of an event on a server state.
     fn transition(&mut self, state: u32, server: usize, key: EventKey) -> &Transition {
         if !self.transitions.contains_key(&(state, key)) {
-            let from = &self.server_states[state as usize];
-            let event = match key {
-                EventKey::Arrives(number) => Event::Arrives(&self.packets[number as usize]),
-                EventKey::Fails(number) => Event::Fails(&self.packets[number as usize]),
-                EventKey::PeerCrashed(peer) => Event::PeerCrashed(peer),
-                EventKey::Server(ServerAction::Timer(timer)) => Event::Timer(timer),
-                EventKey::Server(ServerAction::Propose) => Event::Propose,
-                EventKey::Server(ServerAction::Snapshot) => Event::Snapshot,
-                EventKey::Server(ServerAction::Change(voters)) => {
-                    Event::Change(self.servers_in_mask(voters))
-                }
-                EventKey::Server(ServerAction::Transfer(to)) => {
-                    Event::Transfer(self.servers[to as usize])
-                }
-                EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
-                EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
-            };
-            let context = self.context(self.servers[server]);
-            let transition = match scenario::run_standalone(|| from.next_state(context, &event)) {
-                Ok(outcome) => self.intern(outcome),
-                Err(abort) => Transition {
-                    server: state,
-                    sent: Box::default(),
-                    deliverable: Rc::default(),
-                    violation: Some(Box::new(panic_violation(abort))),
-                },
-            };
+            let transition = self.compute_transition(state, server, key);
             self.transitions.insert((state, key), transition);
         }
         &self.transitions[&(state, key)]
+    }
+
+    /// Runs the core. A panic is a violation, and leaves the server's state unchanged.
+    fn compute_transition(&mut self, state: u32, server: usize, key: EventKey) -> Transition {
+        let from = &self.server_states[state as usize];
+        let event = self.event(key);
+        let context = self.context(self.servers[server]);
+        match scenario::run_standalone(|| from.next_state(context, &event)) {
+            Ok(outcome) => self.intern(outcome),
+            Err(abort) => Transition {
+                server: state,
+                sent: Box::default(),
+                deliverable: Rc::default(),
+                violation: Some(Box::new(panic_violation(abort))),
+            },
+        }
+    }
+
+    fn event(&self, key: EventKey) -> Event<'_> {
+        match key {
+            EventKey::Arrives(number) => Event::Arrives(self.packet(number)),
+            EventKey::Fails(number) => Event::Fails(self.packet(number)),
+            EventKey::PeerCrashed(peer) => Event::PeerCrashed(peer),
+            EventKey::Server(action) => match action {
+                ServerAction::Timer(timer) => Event::Timer(timer),
+                ServerAction::Propose => Event::Propose,
+                ServerAction::Snapshot => Event::Snapshot,
+                ServerAction::Change(voters) => Event::Change(self.servers_in_mask(voters)),
+                ServerAction::Transfer(to) => Event::Transfer(self.servers[to as usize]),
+                ServerAction::Sync(writes) => Event::Sync(writes as usize),
+                ServerAction::Crash(keep) => Event::Crash(keep as usize),
+            },
+        }
     }
 
     fn intern(&mut self, outcome: Outcome) -> Transition {

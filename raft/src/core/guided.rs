@@ -68,8 +68,8 @@ pub struct Core {
     heard: BTreeSet<Server>,
     /// The replicated log.
     log: Log,
-    /// The highest index known to be committed. Initially 0; never decreases; at most the last
-    /// index.
+    /// The highest index known to be committed. Initially 0; never decreases; never exceeds the
+    /// log's last index.
     commit: Index,
     /// The highest index delivered to the service. Initially 0; never decreases; at most `commit`.
     applied: Index,
@@ -81,8 +81,7 @@ pub struct Core {
     snap: Option<Snap>,
     /// The snapshot that is being received.
     incoming: Incoming,
-    /// The number of the latest round of heartbeats that confirms reads. Initially 0; never
-    /// decreases.
+    /// The number of the latest heartbeat round that confirms reads. Initially 0; never decreases.
     round: u64,
     /// The reads that are waiting for a round.
     reads: Reads,
@@ -127,6 +126,8 @@ impl Core {
             own: Default::default(),
             config,
         };
+
+        // Everything that was read from the disk is durable.
         core.durable = Durable {
             hard: saved.hard,
             last: (saved.log.last_index(), saved.log.last_term()),
@@ -142,10 +143,13 @@ impl Core {
                 core.log = saved.log;
             }
         }
+
+        // The snapshot or the log may contain a later configuration than the initial one.
         core.read_snapshot_members();
         if core.config.members && core.is_outdated() {
             core.adopt_members();
         }
+
         core.filter_effects(&mut effects);
         (core, effects)
     }
@@ -155,9 +159,12 @@ impl Core {
         let before = self.hard();
         let led = self.role == Role::Leader;
         let base = self.log.base().0;
+
         // The handlers must see only this step's effects.
         let mut effects = if out.is_empty() { std::mem::take(out) } else { Vec::new() };
         self.with_electorate(|core| core.handle(input, &mut effects));
+
+        // React to what the handler has changed: the snapshot, the role and the configuration.
         if self.log.base().0 != base {
             self.read_snapshot_members();
         }
@@ -168,13 +175,20 @@ impl Core {
         if !self.reads.is_empty() {
             self.confirm_reads(&mut effects);
         }
+
+        // All changes to the term, the vote and the log are written in one place.
         let changes = self.log.take_changes();
         match self.config.durability {
             Durability::Real => self.persist(before, changes, &mut effects),
             Durability::Assumed => self.assume(before, changes, &mut effects),
         }
+
         self.filter_effects(&mut effects);
-        if out.is_empty() { *out = effects } else { out.append(&mut effects) }
+        if out.is_empty() {
+            *out = effects;
+        } else {
+            out.append(&mut effects);
+        }
     }
 
     fn handle(&mut self, input: Input, out: &mut Vec<Effect>) {
@@ -208,8 +222,7 @@ impl Core {
             Input::Timer(Timer::Quorum) => {
                 self.on_quorum_timeout(out);
                 if self.leads(self.term) {
-                    // A restarted server does not know the commit index, and heartbeats do not
-                    // convey it.
+                    // A restarted server lacks the commit index, and heartbeats do not carry it.
                     for progress in self.progress.values_mut() {
                         progress.told = 0;
                     }
@@ -306,8 +319,7 @@ impl Core {
             (Req::TimeoutNow(_), Rep::TimeoutNow(rep)) if rep.term > self.term => {
                 self.become_follower(rep.term, None, out);
             }
-            // The reply does not match its request. This cannot happen: `sanity` rejects such
-            // replies.
+            // Other replies to TimeoutNow need no action, and `sanity` rejects mismatched ones.
             _ => {}
         }
     }
@@ -336,8 +348,7 @@ impl Core {
             self.votes.insert(self.me);
             self.count_votes(out);
         }
-        // A server that has only just become leader still has the `progress` from the last time it
-        // led.
+        // A newly elected leader still has the `progress` from the last time it led.
         if led {
             self.advance_commit(out);
         }

@@ -110,22 +110,23 @@ impl Log {
         &self.entries
     }
 
-    /// Returns the entries for one message, starting at `from`. The result is limited to `limit`
-    /// entries and [`MESSAGE_BYTES`] of commands, but always includes the first entry if there is
-    /// one.
+    /// Returns the entries for one message, starting at `from`: at most `limit` entries and
+    /// [`MESSAGE_BYTES`] of commands, but always the first entry if there is one.
     pub fn slice(&self, from: Index, limit: usize) -> &[Entry] {
         let entries = &self.entries[self.offset_of(from).unwrap_or(0).min(self.entries.len())..];
+        let mut count = 0;
         let mut bytes = 0;
-        let fits = |entry: &&Entry| {
+        for entry in entries.iter().take(limit) {
             bytes += entry.command.as_ref().map_or(0, Vec::len);
-            bytes <= MESSAGE_BYTES
-        };
-        let count = entries.iter().take(limit).take_while(fits).count();
+            if bytes > MESSAGE_BYTES {
+                break;
+            }
+            count += 1;
+        }
         &entries[..count.max(1).min(entries.len())]
     }
 
-    /// Returns the first index after the snapshot whose entry has the same term as the entry at
-    /// `index`.
+    /// Returns the first index after the snapshot with the same term as the entry at `index`.
     pub fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let mut first = index;
@@ -137,9 +138,11 @@ impl Log {
 
     /// Returns the last index with this term, if there is one.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
-        let after = self.entries.iter().rposition(|entry| entry.term == term);
-        let base = (self.base.1 == term && self.base.0 > 0).then_some(self.base.0);
-        after.map(|index| self.base.0 + 1 + index as Index).or(base)
+        if let Some(offset) = self.entries.iter().rposition(|entry| entry.term == term) {
+            return Some(self.base.0 + 1 + offset as Index);
+        }
+        let (base_index, base_term) = self.base;
+        if base_index > 0 && base_term == term { Some(base_index) } else { None }
     }
 
     /// Replaces all entries from index `from` on with `entries`.
@@ -205,12 +208,14 @@ impl Log {
         self.members.retain(|(index, _)| *index < from);
         // The index may come from a corrupt disk, so guard against overflow.
         let first = self.base.0.saturating_add(1);
-        let new = self.entries.iter().enumerate().skip(from.saturating_sub(first) as usize);
-        let configuration_at = |(index, entry): (usize, &Entry)| {
-            let index = first.saturating_add(index as Index);
-            Some((index, reserved::members_in(entry.command.as_deref()?)?))
-        };
-        self.members.extend(new.filter_map(configuration_at));
+        let unchanged = from.saturating_sub(first) as usize;
+        for (offset, entry) in self.entries.iter().enumerate().skip(unchanged) {
+            if let Some(command) = &entry.command
+                && let Some(members) = reserved::members_in(command)
+            {
+                self.members.push((first.saturating_add(offset as Index), members));
+            }
+        }
     }
 
     /// Returns the changes since the last call.

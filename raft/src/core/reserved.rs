@@ -7,7 +7,6 @@
 //! of entry, which student code written for earlier kits would not support.
 
 use super::{Entry, Membership, Server, Term};
-use std::collections::BTreeSet;
 
 /// The magic bytes that prefix Raft's internal commands. No service command starts with them,
 /// because they are neither valid text nor a valid postcard integer.
@@ -41,36 +40,42 @@ pub fn with_members(members: Option<&Membership>, state: Vec<u8>) -> Vec<u8> {
 
 /// Splits a snapshot's data into the configuration, if it contains one, and the service's state.
 pub fn split_snapshot(data: &[u8]) -> (Option<Membership>, &[u8]) {
-    let parts = data.strip_prefix(MAGIC).and_then(|rest| {
-        let (length, rest) = rest.split_first_chunk()?;
-        let (members, state) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        let members = if members.is_empty() { None } else { Some(decode(members)?) };
-        Some((members, state))
-    });
-    parts.unwrap_or((None, data))
+    split_prefixed(data).unwrap_or((None, data))
+}
+
+/// Returns `None` if the data does not start with a valid prefix.
+fn split_prefixed(data: &[u8]) -> Option<(Option<Membership>, &[u8])> {
+    let (length, rest) = data.strip_prefix(MAGIC)?.split_first_chunk()?;
+    let (members, state) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let members = if members.is_empty() { None } else { Some(decode(members)?) };
+    Some((members, state))
 }
 
 /// Encodes the voters, the old voters and the learners: for each set, the number of servers
 /// followed by their IDs.
 fn encode(members: &Membership) -> Vec<u8> {
-    let sets = [members.voters(), members.outgoing(), members.learners()];
-    let bytes = |set: &BTreeSet<Server>| -> Vec<u8> {
-        let count = u8::try_from(set.len()).expect("fewer than 256 servers");
-        [count].into_iter().chain(set.iter().map(|server| server.0)).collect()
-    };
-    sets.into_iter().flat_map(bytes).collect()
+    let mut bytes = Vec::new();
+    for set in [members.voters(), members.outgoing(), members.learners()] {
+        bytes.push(u8::try_from(set.len()).expect("fewer than 256 servers"));
+        bytes.extend(set.iter().map(|server| server.0));
+    }
+    bytes
 }
 
 /// Returns `None` if the bytes are not a valid configuration.
-fn decode(mut bytes: &[u8]) -> Option<Membership> {
-    let mut set = || {
-        let (count, rest) = bytes.split_first()?;
-        let (numbers, rest) = rest.split_at_checked(usize::from(*count))?;
-        bytes = rest;
-        Some(numbers.iter().copied().map(Server))
-    };
-    let voters = set()?;
-    let outgoing = set()?;
-    let learners = set()?;
-    bytes.is_empty().then(|| Membership::of(outgoing).joint(voters).with_learners(learners))
+fn decode(bytes: &[u8]) -> Option<Membership> {
+    let (voters, rest) = decode_set(bytes)?;
+    let (outgoing, rest) = decode_set(rest)?;
+    let (learners, rest) = decode_set(rest)?;
+    if !rest.is_empty() {
+        return None;
+    }
+    Some(Membership::of(outgoing).joint(voters).with_learners(learners))
+}
+
+/// Returns the first set of servers, and the bytes after it.
+fn decode_set(bytes: &[u8]) -> Option<(impl Iterator<Item = Server>, &[u8])> {
+    let (count, rest) = bytes.split_first()?;
+    let (ids, rest) = rest.split_at_checked(usize::from(*count))?;
+    Some((ids.iter().copied().map(Server), rest))
 }

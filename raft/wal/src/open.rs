@@ -126,19 +126,8 @@ fn create_log(
     snapshots: Snapshots,
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
-    let path = folder.path("");
-    let create = || {
-        let is_segment = |name: &str| pool::segment_number(name).is_some() || name == FREE_SEGMENT;
-        for name in folder.names()?.iter().filter(|name| is_segment(name) || is_unfinished(name)) {
-            folder.remove(name)?;
-        }
-        folder.sync()?;
-
-        let pool = Pool::new(folder.clone(), owner.disk, options.segment_bytes, VecDeque::new(), 1);
-        let pool = Arc::new(pool);
-        Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
-    };
-    let (pool, writer) = create().map_err(io_context("create a log in", &path))?;
+    let (pool, writer) = create_segments(folder, owner.disk, options)
+        .map_err(io_context("create a log in", &folder.path("")))?;
 
     // Write the incarnation last. While it is 0, a restart discards the partial log.
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
@@ -147,6 +136,23 @@ fn create_log(
     let saved = (Saved::default(), entries);
     let metadata = LogMetadata::default();
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation: 1, committed: 0 })
+}
+
+/// Removes what an earlier attempt has left, and begins the first segment.
+fn create_segments(
+    folder: &Arc<dyn Folder>,
+    disk: u64,
+    options: &Options,
+) -> io::Result<(Arc<Pool>, Writer)> {
+    for name in &folder.names()? {
+        if pool::segment_number(name).is_some() || name == FREE_SEGMENT || is_unfinished(name) {
+            folder.remove(name)?;
+        }
+    }
+    folder.sync()?;
+
+    let pool = Arc::new(Pool::new(folder.clone(), disk, options.segment_bytes, VecDeque::new(), 1));
+    Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
 }
 
 /// Opens an existing log.
@@ -184,10 +190,10 @@ fn resume_log(
         {
             // The disk is full, so free space by removing preallocated segments that are still
             // empty.
-            let newest_first = later_segments.drain(..).rev();
-            let removed = newest_first
-                .map(|number| folder.remove(&pool::file_name(number)).and_then(|()| folder.sync()));
-            removed.collect::<io::Result<()>>().map_err(io_context("free disk space in", &path))?;
+            while let Some(number) = later_segments.pop() {
+                let removed = folder.remove(&pool::file_name(number)).and_then(|()| folder.sync());
+                removed.map_err(io_context("free disk space in", &path))?;
+            }
             owner.write(&**folder)?;
         }
         written => written?,
@@ -304,22 +310,22 @@ pub(crate) fn read_segment(
         bytes => bytes.map_err(io_context("read", &path))?,
     };
 
-    let head = SegmentHeader::decode(&bytes).and_then(|head| {
-        if head.disk != disk {
-            return Err("the segment belongs to another disk".into());
-        }
-        if head.number != number {
-            return Err(format!(
-                "the file contains segment {}, which does not match its name",
-                head.number
-            )
-            .into());
-        }
-        Ok(head)
-    });
-    let head = head.map_err(|kind| fault(folder, &name, Some(0), kind))?;
-
+    let head =
+        check_header(&bytes, disk, number).map_err(|kind| fault(folder, &name, Some(0), kind))?;
     Ok(Segment { number, salt: head.salt, bytes })
+}
+
+fn check_header(bytes: &[u8], disk: u64, number: u64) -> Result<SegmentHeader, Fault> {
+    let head = SegmentHeader::decode(bytes)?;
+    if head.disk != disk {
+        return Err("the segment belongs to another disk".into());
+    }
+    if head.number != number {
+        let reason =
+            format!("the file contains segment {}, which does not match its name", head.number);
+        return Err(reason.into());
+    }
+    Ok(head)
 }
 
 fn fault(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {

@@ -66,9 +66,10 @@ impl Definition {
             let mut causes = causes.get(key).into_iter().flatten();
             if !causes.any(|cause| trace.happened_before(cause, event)) {
                 let description = self.describe(event, b);
-                let message = match self.is_local(event) {
-                    true => format!("{description} before it had recorded {a}."),
-                    false => format!("{description} before it could know of any {a}."),
+                let message = if self.is_local(event) {
+                    format!("{description} before it had recorded {a}.")
+                } else {
+                    format!("{description} before it could know of any {a}.")
                 };
                 let hint = self.other_node_hint(trace, event, a)?;
                 let violation = Violation { hint, ..Violation::new(message) };
@@ -131,46 +132,61 @@ impl Definition {
     }
 
     pub(crate) fn liveness(&self, trace: &Trace<'_>, kind: &Liveness) -> Judgement {
-        let Liveness { trigger, result, later, everywhere } = kind;
-        let mut events = trigger.select(trace, &self.per)?;
-        let results = result.group(trace, &self.per)?;
+        let mut events = kind.trigger.select(trace, &self.per)?;
+        let results = kind.result.group(trace, &self.per)?;
         events.retain(|(_, event)| !self.is_excused(trace, event));
         for (key, event) in &events {
-            let newest_first = results.get(key).into_iter().flatten().rev();
-            let is_in_time = |result: &&&Event| !later || result.position > event.position;
-            let nodes = newest_first.clone().take_while(is_in_time).map(|result| result.node);
-            let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
-            let mut hint = None;
-            let subject = if *everywhere {
-                let lacks = |node: Node| nodes.clone().all(|other| other != node);
-                let Some(server) = servers.find(|server| lacks((**server).into())) else {
-                    continue;
-                };
-                hint = snapshot_hint(trace, *server);
-                format!("{server} never")
-            } else if nodes.clone().next().is_some() {
-                continue;
-            } else {
-                if self.is_local(event) { "never" } else { "no node" }.to_owned()
-            };
-
-            let description = self.describe(event, trigger);
-            let when = if *later { " after that" } else { "" };
-            let fact = format!("{description}, but {subject} recorded {result}{when}");
-            if !trace.is_complete {
-                let message = format!("{fact}. The run may have been stopped too early.");
-                return Err(Violation::undecided(message));
-            }
-            let violation = Violation::new(format!("{fact}, although the faults had ended."));
-            let violation = Violation { hint, ..violation };
-            if !later {
-                return Err(violation.shown_by(event, format!("needs {result}, earlier or later")));
-            }
-            let earlier = newest_first.filter(|result| result.position < event.position).take(1);
-            let violation = violation.shown_by(event, format!("{result} should follow"));
-            return Err(earlier.fold(violation, |violation, other| violation.shown_by(other, "")));
+            let results = results.get(key).map(Vec::as_slice).unwrap_or_default();
+            self.check_trigger(trace, kind, event, results)?;
         }
         Ok(events.len())
+    }
+
+    /// Checks one trigger of a liveness rule against the results with its key, oldest first.
+    fn check_trigger(
+        &self,
+        trace: &Trace<'_>,
+        kind: &Liveness,
+        event: &Event,
+        results: &[&Event],
+    ) -> Result<(), Violation> {
+        let Liveness { trigger, result, later, everywhere } = kind;
+        let mut in_time =
+            results.iter().rev().take_while(|result| !later || result.position > event.position);
+
+        // Find out who owes the result.
+        let (subject, hint) = if *everywhere {
+            let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
+            let lacking = servers
+                .find(|server| in_time.clone().all(|result| result.node != Node::from(**server)));
+            let Some(server) = lacking else { return Ok(()) };
+            (format!("{server} never"), snapshot_hint(trace, *server))
+        } else if in_time.next().is_some() {
+            return Ok(());
+        } else if self.is_local(event) {
+            ("never".to_owned(), None)
+        } else {
+            ("no node".to_owned(), None)
+        };
+
+        let description = self.describe(event, trigger);
+        let when = if *later { " after that" } else { "" };
+        let fact = format!("{description}, but {subject} recorded {result}{when}");
+        if !trace.is_complete {
+            let message = format!("{fact}. The run may have been stopped too early.");
+            return Err(Violation::undecided(message));
+        }
+
+        let violation = Violation::new(format!("{fact}, although the faults had ended."));
+        let violation = Violation { hint, ..violation };
+        if !later {
+            return Err(violation.shown_by(event, format!("needs {result}, earlier or later")));
+        }
+        let violation = violation.shown_by(event, format!("{result} should follow"));
+        match results.iter().rfind(|result| result.position < event.position) {
+            Some(earlier) => Err(violation.shown_by(earlier, "")),
+            None => Err(violation),
+        }
     }
 
     /// Whether the run ends too soon after a trigger, or the node that owes its result is gone.
@@ -213,7 +229,10 @@ fn snapshot_hint(trace: &Trace<'_>, server: Server) -> Option<String> {
     let is_install = |record: &Record| {
         record.server() == Some(server) && record.event.action() == Action::SnapshotInstalled
     };
-    trace.records.iter().any(is_install).then(|| {
-        format!("{server} installed a snapshot, and may have skipped the commands that it covers.")
-    })
+    if !trace.records.iter().any(is_install) {
+        return None;
+    }
+    Some(format!(
+        "{server} installed a snapshot, and may have skipped the commands that it covers."
+    ))
 }

@@ -73,9 +73,10 @@ impl Pattern {
 
 impl fmt::Display for Pattern {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.fields.is_empty() {
-            true => write!(formatter, "\"{}\"", self.name),
-            false => write!(formatter, "\"{}\" ({})", self.name, format_fields(&self.fields)),
+        if self.fields.is_empty() {
+            write!(formatter, "\"{}\"", self.name)
+        } else {
+            write!(formatter, "\"{}\" ({})", self.name, format_fields(&self.fields))
         }
     }
 }

@@ -168,7 +168,9 @@ fn usage_hint(line: &str) -> String {
 fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let reason = reason.to_owned();
     let server_at = |index: usize| rest.get(index)?.parse::<Server>().ok();
-    let link_words = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
+    // The link, if the step applies to all of its messages.
+    let link_words = rest.strip_suffix(&["all"]);
+
     Some(match verb {
         "timeout" if rest.first()?.contains("->") => Step::TimeOut(selector(rest)?),
         "timeout" => Step::Timeout(server_at(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
@@ -186,9 +188,8 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
             None => Step::Fail(selector(rest)?),
         },
         "cut" if rest.len() == 1 => Step::Cut(link_set(rest[0])?),
-        "heal" if rest.len() < 2 => {
-            Step::Heal(rest.first().map_or(Some(LinkSet::All), |word| link_set(word))?)
-        }
+        "heal" if rest.is_empty() => Step::Heal(LinkSet::All),
+        "heal" if rest.len() == 1 => Step::Heal(link_set(rest[0])?),
         "settle" => Step::Settle(servers(rest)?),
         "elect" if rest.get(1) == Some(&"with") => Step::Elect(server_at(0)?, servers(&rest[2..])?),
         "change" => Step::Change(server_at(0)?, members(rest)?),
@@ -212,18 +213,20 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
         "joined" => Step::Joined(server_at(0)?, server_at(1)?),
         "ask" => Step::Ask(scripted_request(rest)?),
         "retry" => Step::Retry(selector(rest)?),
-        "answer" => {
-            let link = selector(rest.get(..2)?)?;
-            let granted = rest.get(2).and_then(|word| parse_granted(word));
-            let vote = matches!(link.topic, Some(Topic::Vote | Topic::PreVote));
-            if vote && granted.is_none() {
-                return None;
-            }
-            Step::Answer { link, granted, term: number(rest, "term")? }
-        }
+        "answer" => parse_answer(rest)?,
         "expect" => parse_expectation(rest, reason)?,
         _ => return None,
     })
+}
+
+fn parse_answer(rest: &[&str]) -> Option<Step> {
+    let link = selector(rest.get(..2)?)?;
+    let granted = rest.get(2).and_then(|word| parse_granted(word));
+    let is_vote = matches!(link.topic, Some(Topic::Vote | Topic::PreVote));
+    if is_vote && granted.is_none() {
+        return None;
+    }
+    Some(Step::Answer { link, granted, term: number(rest, "term")? })
 }
 
 /// Joins one or more words.

@@ -248,6 +248,8 @@ impl Change<'_> {
                 ),
             );
         }
+
+        // Compare the committed entries with the history, and add the new ones to it.
         for index in 1..=commit {
             let offset = index as usize - 1;
             if history.committed.len() == offset {
@@ -270,10 +272,13 @@ impl Change<'_> {
                 }
                 _ => {}
             }
+
+            // Leader Completeness applies after the earliest term in which the entry is committed.
             if let Some((_, commit_term)) = &mut history.committed[offset] {
                 *commit_term = (*commit_term).min(now.state.term);
             }
         }
+
         self.check_current_leaders(history)
     }
 

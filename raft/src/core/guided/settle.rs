@@ -1,13 +1,12 @@
 //! The kit's part of lab 4A: applies the configurations in the log and hides them from the service.
 
 use super::reserved::{is_reserved, split_snapshot};
-use super::{Core, Effect, Membership, Req, Role};
+use super::{Core, Effect, Index, Membership, Req, Role};
 
 impl Core {
     /// Returns whether the log's latest configuration differs from the one in force.
     pub(super) fn is_outdated(&self) -> bool {
-        let latest = self.log.members_at(self.log.last_index());
-        latest.map_or(&self.first, |(_, members)| members) != &self.membership
+        *configuration_at(self, self.log.last_index()) != self.membership
     }
 
     /// Lets a server start elections until it knows that its removal is committed (thesis §4.2.2).
@@ -17,23 +16,20 @@ impl Core {
         if !self.config.members || self.membership.is_voter(self.me) {
             return None;
         }
-        let (index, _) =
-            self.log.members_at(self.log.last_index()).filter(|(index, _)| *index > self.commit)?;
-        let previous = self.log.members_at(index - 1).map_or(&self.first, |(_, members)| members);
-        previous
-            .is_voter(self.me)
-            .then(|| Membership::of([self.me]).joint(self.membership.voters().iter().copied()))
+        let (index, _) = self.log.members_at(self.log.last_index())?;
+        if *index <= self.commit || !configuration_at(self, index - 1).is_voter(self.me) {
+            return None;
+        }
+        Some(Membership::of([self.me]).joint(self.membership.voters().iter().copied()))
     }
 
-    /// Updates the log with the configuration in the current snapshot, after the snapshot has
-    /// changed.
+    /// Updates the log with the configuration in a new snapshot.
     pub(super) fn read_snapshot_members(&mut self) {
         let members = self.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
         self.log.set_snapshot_members(members);
     }
 
-    /// Applies the log's latest configuration and continues a membership change or leadership
-    /// transfer.
+    /// Applies the log's latest configuration, and continues a change or a leadership transfer.
     pub(super) fn settle_members(&mut self, out: &mut Vec<Effect>) {
         if !self.config.members {
             return;
@@ -73,5 +69,14 @@ impl Core {
             }
             _ => true,
         });
+    }
+}
+
+/// Returns the configuration that applies if the log ends at `index`. This is not a method, because
+/// its name could collide with one that a student has added to `Core`.
+fn configuration_at(core: &Core, index: Index) -> &Membership {
+    match core.log.members_at(index) {
+        Some((_, members)) => members,
+        None => &core.first,
     }
 }

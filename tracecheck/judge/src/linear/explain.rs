@@ -168,25 +168,7 @@ fn closest_order(
     shrinker: &Shrinker<'_>,
     core: &ConflictSet,
 ) -> (Vec<u32>, Vec<u32>) {
-    let search_from = |first: Option<u32>, subset: &[u32]| {
-        let problem = shrinker.problem(subset, first);
-        let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
-        let outcome = search(problem, Strategy::Depth, &mut MAX_STEPS.clone());
-        let to_numbers = |order: Vec<u32>| {
-            order.iter().map(|step| numbers[*step as usize]).collect::<Vec<u32>>()
-        };
-        match outcome {
-            Outcome::Found(Some(order)) => Ok(to_numbers(order)),
-            Outcome::NoOrder(Some(order), _) => Err(to_numbers(order)),
-            _ => Err(Vec::new()),
-        }
-    };
-
     let first_values = shrinker.initial_values();
-    let order = |subset: &[u32]| {
-        let mut orders = first_values.iter().rev().map(|first| search_from(*first, subset));
-        orders.find(Result::is_ok).unwrap_or_else(|| search_from(first_values[0], subset))
-    };
 
     let mut candidates = core.needed.clone();
     candidates.reverse();
@@ -202,15 +184,48 @@ fn closest_order(
         for left_out in candidates.iter().take(MAX_CANDIDATES) {
             let rest =
                 core.needed.iter().chain(extra_writes).copied().filter(|index| index != left_out);
-            if let Ok(mut order) = order(&rest.collect::<Vec<u32>>()) {
+            if let Ok(mut order) = find_order(shrinker, &first_values, &rest.collect::<Vec<u32>>())
+            {
                 order.retain(|index| index != left_out);
                 return (vec![*left_out], order);
             }
         }
     }
 
-    let order = order(&core.needed).unwrap_or_else(|order| order);
+    let (Ok(order) | Err(order)) = find_order(shrinker, &first_values, &core.needed);
     (core.needed.iter().copied().filter(|index| !order.contains(index)).collect(), order)
+}
+
+/// Orders these operations, starting with any of the values that the key may have had. If there is
+/// no valid order, the error contains the partial order for the first value.
+fn find_order(
+    shrinker: &Shrinker<'_>,
+    first_values: &[Option<u32>],
+    subset: &[u32],
+) -> Result<Vec<u32>, Vec<u32>> {
+    for first in first_values.iter().rev() {
+        if let Ok(order) = find_order_from(shrinker, *first, subset) {
+            return Ok(order);
+        }
+    }
+    find_order_from(shrinker, first_values[0], subset)
+}
+
+fn find_order_from(
+    shrinker: &Shrinker<'_>,
+    first: Option<u32>,
+    subset: &[u32],
+) -> Result<Vec<u32>, Vec<u32>> {
+    let problem = shrinker.problem(subset, first);
+    let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
+    let to_numbers = |order: Vec<u32>| order.iter().map(|step| numbers[*step as usize]).collect();
+
+    let mut steps_left = MAX_STEPS;
+    match search(problem, Strategy::Depth, &mut steps_left) {
+        Outcome::Found(Some(order)) => Ok(to_numbers(order)),
+        Outcome::NoOrder(Some(order), _) => Err(to_numbers(order)),
+        _ => Err(Vec::new()),
+    }
 }
 
 /// Whether the result of an operation depends on the value of the key.
@@ -228,10 +243,13 @@ fn find_late_write(history: &History, operations: &[u32], needed: &[u32]) -> Opt
         _ => return None,
     };
     operations.iter().copied().find(|index| {
-        history.get(*index as usize).is_some_and(|operation| match &operation.call {
-            KvCall::Put { value: put, .. } => put == value,
-            KvCall::Cas { to, .. } => to == value,
+        let Some(operation) = history.get(*index as usize) else { return false };
+        let writes_value = match &operation.call {
+            KvCall::Put { value: written, .. } | KvCall::Cas { to: written, .. } => {
+                written == value
+            }
             _ => false,
-        } && Some(operation.invoked) > first_needed.returned)
+        };
+        writes_value && Some(operation.invoked) > first_needed.returned
     })
 }

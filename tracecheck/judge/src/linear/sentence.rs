@@ -199,15 +199,16 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
         ));
     }
 
-    (a.starts_with(b) && a != b && precedes(first, second)).then(|| {
-        let a = quote(a);
-        let claim = describe_result(case, second);
-        let first = self::operation_name(first);
-        format!(
-            "{claim}, even though {first} had returned {a} before it was invoked and no operation \
-             had shortened the value."
-        )
-    })
+    if !a.starts_with(b) || a == b || !precedes(first, second) {
+        return None;
+    }
+    let a = quote(a);
+    let claim = describe_result(case, second);
+    let first = self::operation_name(first);
+    Some(format!(
+        "{claim}, even though {first} had returned {a} before it was invoked and no operation \
+         had shortened the value."
+    ))
 }
 
 /// Describes a stale result: the value had been overwritten before the operation was invoked.
@@ -251,14 +252,15 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
 
     let was_overwritten = !case.possible_values.is_empty()
         && case.possible_values.iter().all(|possible_text| possible_text != value);
-    (was_overwritten && writers.len() <= 1 && !has_append).then(|| {
-        let seen = observed_value(newer_read).map(quote).unwrap_or_default();
-        let newer_read = operation_name(newer_read);
-        format!(
-            "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, \
-             {overwritten}."
-        )
-    })
+    if !was_overwritten || writers.len() > 1 || has_append {
+        return None;
+    }
+    let seen = observed_value(newer_read).map(quote).unwrap_or_default();
+    let newer_read = operation_name(newer_read);
+    Some(format!(
+        "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, \
+         {overwritten}."
+    ))
 }
 
 /// Describes a result that does not contain the text of a completed append.
@@ -304,14 +306,15 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
     let [first, second] = swaps[..] else { return None };
 
-    (writers + usize::from(value == case.initial) == 1 && !has_appends).then(|| {
-        format!(
-            "{} and {} both found {} in {}, but the key held that value only once, and whichever \
-             ran first would have replaced it.",
-            operation_name(first),
-            operation_name(second),
-            quote(&value),
-            case.key
-        )
-    })
+    if writers + usize::from(value == case.initial) != 1 || has_appends {
+        return None;
+    }
+    Some(format!(
+        "{} and {} both found {} in {}, but the key held that value only once, and whichever \
+         ran first would have replaced it.",
+        operation_name(first),
+        operation_name(second),
+        quote(&value),
+        case.key
+    ))
 }

@@ -152,9 +152,10 @@ impl Rule for ClientStops {
         };
 
         let action = record.event.action().name();
-        let message = match stops {
-            true => format!("{node} recorded KvslibStop twice."),
-            false => format!("{node} recorded {action} after KvslibStop."),
+        let message = if stops {
+            format!("{node} recorded KvslibStop twice.")
+        } else {
+            format!("{node} recorded {action} after KvslibStop.")
         };
         let expected =
             format!("{node} should have recorded KvslibStop last, after finishing all its work.");

@@ -167,27 +167,29 @@ impl Step<'_> {
     fn check_result_recorded(&self, state: &mut OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
         let arrival = state.requests(to).last_arrival.map(|at| (at, "the request arrives"));
-        (!state.has_result).then(|| {
-            let failure = Failure::new(
-                format!("{server} responded to {to} for {op} without recording {name}Result."),
-                format!("{server} should have recorded {name}Result before sending the response."),
-            );
-            failure.shown_by_all(arrival)
-        })
+        if state.has_result {
+            return None;
+        }
+        let failure = Failure::new(
+            format!("{server} responded to {to} for {op} without recording {name}Result."),
+            format!("{server} should have recorded {name}Result before sending the response."),
+        );
+        Some(failure.shown_by_all(arrival))
     }
 
     /// Judges a Fwd or Result: the server must have recorded the arrival of the operation.
     fn check_arrival_recorded(&self, state: &OperationState) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
-        (!state.was_received()).then(|| {
-            Failure::new(
-                format!(
-                    "{server} recorded {action} for {op}, but had not recorded the arrival of a \
-                     request for it."
-                ),
-                format!("{server} should have recorded the arrival of {op} first."),
-            )
-        })
+        if state.was_received() {
+            return None;
+        }
+        Some(Failure::new(
+            format!(
+                "{server} recorded {action} for {op}, but had not recorded the arrival of a \
+                 request for it."
+            ),
+            format!("{server} should have recorded the arrival of {op} first."),
+        ))
     }
 
     /// Judges a message that forwards the operation: the server must have recorded a Fwd to that
@@ -195,12 +197,13 @@ impl Step<'_> {
     fn check_forward(&self, state: &OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
         let recorded = to.server().is_some_and(|to| state.forwarded.contains(&to));
-        (!recorded).then(|| {
-            Failure::new(
-                format!("{server} forwarded {op} to {to} without recording {name}Fwd to {to}."),
-                format!("{server} should have recorded {name}Fwd before sending the message."),
-            )
-        })
+        if recorded {
+            return None;
+        }
+        Some(Failure::new(
+            format!("{server} forwarded {op} to {to} without recording {name}Fwd to {to}."),
+            format!("{server} should have recorded {name}Fwd before sending the message."),
+        ))
     }
 }
 

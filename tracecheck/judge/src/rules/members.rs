@@ -151,6 +151,18 @@ fn early_change(server: Server, term: Term) -> Failure {
     )
 }
 
+/// Lists a configuration's voters, followed by its other servers.
+fn describe_in_full(configuration: &Configuration) -> String {
+    let voters = format_servers(&configuration.voters);
+    let learners = format_servers(&configuration.learners);
+    if configuration.is_joint() {
+        let outgoing = format_servers(&configuration.outgoing);
+        format!("{voters} (old voters: {outgoing}; learners: {learners})")
+    } else {
+        format!("{voters} (learners: {learners})")
+    }
+}
+
 /// Checks a step that both changes the configuration and commits the leader's first entry. Its
 /// state shows only the commit, which must not have depended on the change.
 fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
@@ -158,14 +170,20 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
     let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
     let [old, new, ..] = cx.members.used_in_step(leader) else { return None };
     let is_first = entry_term == term && cx.log(leader)?.term_at(index.checked_sub(1)?)? < term;
+    if !is_first {
+        return None;
+    }
+
     // A trace may not show what is on a real disk, and L3 is the one rule that depends on that.
-    let lacks_quorum = || {
-        !cx.real_disks && old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some()
-    };
-    (is_first && (index >= new.index || lacks_quorum())).then(|| {
-        let note = format!("committed only with the configuration of entry {}", new.index);
-        early_change(leader, term).shown_by(record.at, note)
-    })
+    let depends_on_change = index >= new.index
+        || (!cx.real_disks
+            && old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some());
+    if !depends_on_change {
+        return None;
+    }
+
+    let note = format!("committed only with the configuration of entry {}", new.index);
+    Some(early_change(leader, term).shown_by(record.at, note))
 }
 
 impl Rule for OneChangeAtATime {
@@ -286,25 +304,13 @@ impl Rule for UsesLatestConfiguration {
 
         // If the voters are the same, the configurations differ in some other way.
         let has_other_voters = active.voters != latest.voters;
-        let describe =
-            |configuration: &Configuration| match (has_other_voters, configuration.is_joint()) {
-                (true, _) => format_servers(&configuration.voters),
-                (false, false) => {
-                    format!(
-                        "{} (learners: {})",
-                        format_servers(&configuration.voters),
-                        format_servers(&configuration.learners)
-                    )
-                }
-                (false, true) => {
-                    format!(
-                        "{} (old voters: {}; learners: {})",
-                        format_servers(&configuration.voters),
-                        format_servers(&configuration.outgoing),
-                        format_servers(&configuration.learners)
-                    )
-                }
-            };
+        let describe = |configuration: &Configuration| {
+            if has_other_voters {
+                format_servers(&configuration.voters)
+            } else {
+                describe_in_full(configuration)
+            }
+        };
 
         let origin =
             if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };

@@ -157,19 +157,19 @@ impl Reads {
             }
         }
 
-        let no_quorum_violation = || {
-            UnsafeRead::Violation(Unmet {
-                reason: "but no entry containing this operation was committed, and no quorum had \
-                         confirmed the coordinator's leadership since the get was invoked"
-                    .to_owned(),
-                witness: None,
-                expected: format!(
-                    "{server} should have responded only after a quorum had confirmed the \
-                     coordinator's leadership, or after the get was committed as a log entry."
-                ),
-            })
-        };
-        Some(closest_attempt.map_or_else(no_quorum_violation, |(_, unsafe_read)| unsafe_read))
+        if let Some((_, unsafe_read)) = closest_attempt {
+            return Some(unsafe_read);
+        }
+        Some(UnsafeRead::Violation(Unmet {
+            reason: "but no entry containing this operation was committed, and no quorum had \
+                     confirmed the coordinator's leadership since the get was invoked"
+                .to_owned(),
+            witness: None,
+            expected: format!(
+                "{server} should have responded only after a quorum had confirmed the \
+                 coordinator's leadership, or after the get was committed as a log entry."
+            ),
+        }))
     }
 }
 
@@ -245,18 +245,22 @@ impl Coordinator {
         };
 
         let before = self.commits.partition_point(|(position, _)| *position < request.first);
-        let committed =
-            self.commits[..before].last().map_or(*own_index, |(_, index)| (*index).max(*own_index));
-        (point.index < committed).then(|| {
-            let reason = format!(
-                "but {me} confirmed the read only up to entry {}, even though it had committed \
-                 entries up to {committed} when {}",
-                point.index, request.event
-            );
-            let expected = format!("{me} should have confirmed the read up to entry {committed}.");
-            let witness = Some((point.at, "confirms the read for an older index"));
-            (3, Unmet { reason, witness, expected })
-        })
+        let committed = match self.commits[..before].last() {
+            Some((_, index)) => *index.max(own_index),
+            None => *own_index,
+        };
+        if point.index >= committed {
+            return None;
+        }
+
+        let reason = format!(
+            "but {me} confirmed the read only up to entry {}, even though it had committed \
+             entries up to {committed} when {}",
+            point.index, request.event
+        );
+        let expected = format!("{me} should have confirmed the read up to entry {committed}.");
+        let witness = Some((point.at, "confirms the read for an older index"));
+        Some((3, Unmet { reason, witness, expected }))
     }
 }
 

@@ -182,19 +182,7 @@ impl Rule for ValidSnapshots {
             }
             Event::SnapshotTaken { index, .. } => {
                 let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
-                let commit_index = state.commit_index;
-                (index > commit_index).then(|| {
-                    let failure = Failure::new(
-                        format!(
-                            "{server} took a snapshot up to entry {index}, even though its commit \
-                             index was only {commit_index}."
-                        ),
-                        format!(
-                            "{server} should not have taken a snapshot beyond entry {commit_index}."
-                        ),
-                    );
-                    failure.shown_by(at, "taken")
-                })
+                check_taken(server, index, state.commit_index, at)
             }
             Event::SnapshotWrite { index, .. } => {
                 self.servers.get_mut(server).written = Some((index, at));
@@ -217,6 +205,21 @@ impl Rule for ValidSnapshots {
             failure,
         );
     }
+}
+
+/// Checks that a service's snapshot covers only committed entries.
+fn check_taken(server: Server, index: Index, commit_index: Index, at: Stamp) -> Option<Failure> {
+    if index <= commit_index {
+        return None;
+    }
+    let failure = Failure::new(
+        format!(
+            "{server} took a snapshot up to entry {index}, even though its commit index was only \
+             {commit_index}."
+        ),
+        format!("{server} should not have taken a snapshot beyond entry {commit_index}."),
+    );
+    Some(failure.shown_by(at, "taken"))
 }
 
 pub(crate) const L12: RuleInfo = RuleInfo {

@@ -189,11 +189,12 @@ impl RefusedVote<'_> {
 
     fn check_higher_term(&self) -> Option<Failure> {
         let own_term = self.voter_state.term;
-        (own_term <= self.term).then(|| {
-            self.invalid_reason(format_args!(
-                "the recorded reason is that its own term was higher, but it was in term {own_term}"
-            ))
-        })
+        if own_term > self.term {
+            return None;
+        }
+        Some(self.invalid_reason(format_args!(
+            "the recorded reason is that its own term was higher, but it was in term {own_term}"
+        )))
     }
 
     fn check_other_vote(&self) -> Option<Failure> {
@@ -283,18 +284,19 @@ impl RefusedVote<'_> {
 
         let seen = cx.order.seen(at, candidate.into());
         let known = cx.members.used_between(candidate, seen, seen).last()?;
-        known.configuration.is_voter(voter).then(|| {
-            Failure::new(
-                format!(
-                    "{voter} refused {action} for {candidate} in term {term}. It is not a voter in \
-                     its own configuration, but it is one in {candidate}'s."
-                ),
-                format!(
-                    "{voter} should have answered without consulting its configuration, which may \
-                     be out of date."
-                ),
-            )
-        })
+        if !known.configuration.is_voter(voter) {
+            return None;
+        }
+        Some(Failure::new(
+            format!(
+                "{voter} refused {action} for {candidate} in term {term}. It is not a voter in \
+                 its own configuration, but it is one in {candidate}'s."
+            ),
+            format!(
+                "{voter} should have answered without consulting its configuration, which may \
+                 be out of date."
+            ),
+        ))
     }
 }
 

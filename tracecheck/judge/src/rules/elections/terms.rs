@@ -260,18 +260,19 @@ fn check_stepped_down(
         Role::Follower | Role::PreCandidate => return None,
     };
 
-    (now.term == term && now.role == before.role).then(|| {
-        Failure::new(
-            format!(
-                "{server}, the {actual} of term {}, received the higher term {term} from {from}, \
-                 but remained {actual} in that term.",
-                before.term
-            ),
-            format!("{server} should have become a follower in term {term}."),
-        )
-        // The term could then have two leaders.
-        .with_data_loss(now.role == Role::Leader)
-    })
+    if now.term != term || now.role != before.role {
+        return None;
+    }
+    let failure = Failure::new(
+        format!(
+            "{server}, the {actual} of term {}, received the higher term {term} from {from}, but \
+             remained {actual} in that term.",
+            before.term
+        ),
+        format!("{server} should have become a follower in term {term}."),
+    );
+    // The term could then have two leaders.
+    Some(failure.with_data_loss(now.role == Role::Leader))
 }
 
 impl Rule for AdoptsHigherTerms {

@@ -90,18 +90,19 @@ fn check_arrival(
     let number = latest.number;
     let owner = latest.owners[shard];
 
-    (owner != group).then(|| {
-        let cause = describe_cause(cx, record);
-        let failure = Failure::new(
-            format!(
-                "{group} stored shard {shard} {cause}, but configuration {number} assigns the \
-                 shard to {owner}."
-            ),
-            expected_if_stray(cx, record)
-                .unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
-        );
-        failure.shown_by(record.at, "stored")
-    })
+    if owner == group {
+        return None;
+    }
+    let cause = describe_cause(cx, record);
+    let failure = Failure::new(
+        format!(
+            "{group} stored shard {shard} {cause}, but configuration {number} assigns the \
+             shard to {owner}."
+        ),
+        expected_if_stray(cx, record)
+            .unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
+    );
+    Some(failure.shown_by(record.at, "stored"))
 }
 
 impl Rule for Deletions {

@@ -84,12 +84,13 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     } else {
         ""
     };
-    (config <= current).then(|| {
-        format!(
-            "{group} should have ignored this outdated command: the change to configuration \
-             {config} is complete.{hint}"
-        )
-    })
+    if config > current {
+        return None;
+    }
+    Some(format!(
+        "{group} should have ignored this outdated command: the change to configuration \
+         {config} is complete.{hint}"
+    ))
 }
 
 /// If the record was caused by a command that the stored layout does not call for, says what should
