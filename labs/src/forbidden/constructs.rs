@@ -6,7 +6,7 @@
 //! (rust-lang/rust#57893).
 
 use super::Findings;
-use super::names::{is_path_separator, is_punct, unraw};
+use super::names::{is_path_separator, is_punct, name};
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use std::collections::BTreeSet;
 
@@ -84,6 +84,7 @@ fn check_keyword(
 ) {
     let span = word.span();
     let is_lifetime = is_punct(before.last(), '\'');
+
     match word.to_string().as_str() {
         "unsafe" => {
             let problem = "`unsafe` can change any memory, including memory used by the tests";
@@ -105,16 +106,8 @@ fn check_keyword(
             findings.forbid(span, problem, "write the module in this file as `mod name { … }`");
         }
         "dyn" => {
-            let end = rest.iter().position(|token| is_punct(Some(token), '<'));
-            let arguments = rest
-                .iter()
-                .skip_while(|token| !is_punct(Some(token), '<'))
-                .take_while(|token| !is_punct(Some(token), '>'));
-            let sets_type = arguments.filter(|token| is_punct(Some(token), '=')).count() > 0;
-            if let Some(TokenTree::Ident(name)) =
-                end.and_then(|end| rest.get(end.checked_sub(1)?)).filter(|_| sets_type)
-            {
-                traits.with_assoc_type.push((unraw(name), span));
+            if let Some(name) = trait_with_assoc_type(rest) {
+                traits.with_assoc_type.push((name, span));
             }
         }
         "impl" if is_punct(rest.first(), '<') => {
@@ -124,31 +117,46 @@ fn check_keyword(
     }
 }
 
+/// Returns the trait's name if the tokens after `dyn` set an associated type: `Name<Output = …>`.
+fn trait_with_assoc_type(rest: &[TokenTree]) -> Option<String> {
+    let start = rest.iter().position(|token| is_punct(Some(token), '<'))?;
+    let mut arguments = rest[start..].iter().take_while(|token| !is_punct(Some(token), '>'));
+    if !arguments.any(|token| is_punct(Some(token), '=')) {
+        return None;
+    }
+    name(rest[..start].last()?)
+}
+
 /// Returns the trait's name if this is a blanket impl: `impl<T: …> Name<…> for T`.
 fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
     let body_index = rest.iter().position(
         |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
     )?;
-    let word = |token: &TokenTree| {
-        if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None }
-    };
-    let for_index = rest[..body_index]
-        .iter()
-        .position(|token| word(token).is_some_and(|word| word == "for"))?;
-    let subject = word(rest.get(for_index + 1)?)?;
+    let for_index =
+        rest[..body_index].iter().position(|token| name(token).as_deref() == Some("for"))?;
+    let subject = name(rest.get(for_index + 1)?)?;
+
     let mut depth = 0;
     let mut end_of_parameters = 0;
     for (index, token) in rest[..for_index].iter().enumerate() {
-        depth += i32::from(is_punct(Some(token), '<')) - i32::from(is_punct(Some(token), '>'));
+        if is_punct(Some(token), '<') {
+            depth += 1;
+        } else if is_punct(Some(token), '>') {
+            depth -= 1;
+        }
         if depth == 0 {
             end_of_parameters = index;
             break;
         }
     }
+
     let is_parameter =
-        rest[..end_of_parameters].iter().filter_map(word).any(|name| name == subject);
-    let is_complete = rest.get(for_index + 2).and_then(word).is_none_or(|next| next == "where");
-    (is_parameter && is_complete).then(|| rest.get(end_of_parameters + 1).and_then(word)).flatten()
+        rest[..end_of_parameters].iter().filter_map(name).any(|word| word == subject);
+    let is_complete = rest.get(for_index + 2).and_then(name).is_none_or(|next| next == "where");
+    if !is_parameter || !is_complete {
+        return None;
+    }
+    name(rest.get(end_of_parameters + 1)?)
 }
 
 /// Returns whether a `static` is a constant table: not `mut`, and made of plain values.

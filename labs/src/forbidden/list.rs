@@ -11,7 +11,7 @@ const LEAVE_TO_KIT_HINT: &str = "leave it to the kit";
 const STORE_IN_SERVER_HINT: &str = "store it in the server, which is passed to every function";
 
 /// `core` and `alloc` count as `std`. Macros end with `!`.
-pub(super) const FORBIDDEN: &[Entry] = &[
+const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &[
             "std::fs",
@@ -133,27 +133,6 @@ pub(super) const FORBIDDEN: &[Entry] = &[
     },
 ];
 
-/// Constructs that legitimate code may also use.
-pub(super) const SUSPICIOUS: &[Entry] = &[
-    Entry {
-        paths: &[
-            "std::boxed::Box::leak",
-            "Box::leak",
-            "String::leak",
-            "Vec::leak",
-            "std::string::String::leak",
-            "std::vec::Vec::leak",
-        ],
-        problem: "never frees memory",
-        advice: "store the value in the server",
-    },
-    Entry {
-        paths: &["std::mem::forget"],
-        problem: "is rarely needed here",
-        advice: "check whether ordinary code would do",
-    },
-];
-
 /// Returns whether this crate or module contains forbidden items. Re-exporting it under another
 /// name would hide which of them are used.
 pub(super) fn contains_forbidden(path: &[String]) -> bool {
@@ -162,10 +141,11 @@ pub(super) fn contains_forbidden(path: &[String]) -> bool {
 }
 
 /// Returns the entry for this path or one of its prefixes.
-pub(super) fn find(list: &'static [Entry], path: &[String]) -> Option<&'static Entry> {
-    let is_prefix = |forbidden: &str| {
-        let mut segments = path.iter();
-        forbidden.split("::").all(|segment| segments.next().is_some_and(|actual| actual == segment))
-    };
-    list.iter().find(|entry| entry.paths.iter().any(|forbidden| is_prefix(forbidden)))
+pub(super) fn find(path: &[String]) -> Option<&'static Entry> {
+    FORBIDDEN.iter().find(|entry| entry.paths.iter().any(|prefix| starts_with(path, prefix)))
+}
+
+fn starts_with(path: &[String], prefix: &str) -> bool {
+    let mut segments = path.iter();
+    prefix.split("::").all(|segment| segments.next().is_some_and(|actual| actual == segment))
 }

@@ -8,8 +8,8 @@
 //!
 //! Code under `#[cfg(test)]` may contain anything, because it is not part of a graded build.
 //!
-//! Correct code is never rejected. Constructs that also have legitimate uses are only flagged for a
-//! reviewer. Anything this check misses is contained by the sandbox.
+//! Correct code is never rejected, so constructs that also have legitimate uses are not reported.
+//! Anything this check misses is contained by the sandbox.
 
 mod constructs;
 mod list;
@@ -47,49 +47,32 @@ impl std::fmt::Display for Finding {
 /// Returns the forbidden constructs in the file at `path`, ordered by line. The path is relative to
 /// the workspace root, with `/` as the separator.
 pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
-    scan(path, text).forbidden.into_values().collect()
-}
+    // A core in Python never shares a process with the judge.
+    if path.ends_with(".py") {
+        return Vec::new();
+    }
+    let Ok(tokens) = text.parse::<TokenStream>() else { return Vec::new() };
+    let tokens = test_code::strip(tokens);
+    let names = Names::collect(path, &tokens);
 
-/// Returns constructs that have legitimate uses, but that a reviewer should check.
-pub fn find_suspicious(path: &str, text: &str) -> Vec<Finding> {
-    scan(path, text).suspicious.into_values().collect()
+    let mut findings = Findings::default();
+    constructs::scan(&tokens, &mut findings);
+    names.scan(&tokens, &mut findings);
+    macros::scan(&names, &tokens, &mut findings);
+    findings.forbidden.into_values().collect()
 }
 
 /// Findings by location, at most one per location.
 #[derive(Default)]
 struct Findings {
     forbidden: BTreeMap<(usize, usize), Finding>,
-    suspicious: BTreeMap<(usize, usize), Finding>,
 }
 
 impl Findings {
     fn forbid(&mut self, span: Span, problem: impl Into<String>, advice: &'static str) {
-        let finding = finding_at(span, problem.into(), advice);
-        self.forbidden.entry((finding.line, finding.column)).or_insert(finding);
+        let line = span.start().line;
+        let column = span.start().column + 1;
+        let finding = Finding { line, column, problem: problem.into(), advice };
+        self.forbidden.entry((line, column)).or_insert(finding);
     }
-
-    fn flag(&mut self, span: Span, problem: String, advice: &'static str) {
-        let finding = finding_at(span, problem, advice);
-        self.suspicious.entry((finding.line, finding.column)).or_insert(finding);
-    }
-}
-
-fn finding_at(span: Span, problem: String, advice: &'static str) -> Finding {
-    let start = span.start();
-    Finding { line: start.line, column: start.column + 1, problem, advice }
-}
-
-fn scan(path: &str, text: &str) -> Findings {
-    let mut findings = Findings::default();
-    // A core in Python never shares a process with the judge.
-    if path.ends_with(".py") {
-        return findings;
-    }
-    let Ok(tokens) = text.parse::<TokenStream>() else { return findings };
-    let tokens = test_code::strip(tokens);
-    let names = Names::collect(path, &tokens);
-    constructs::scan(&tokens, &mut findings);
-    names.scan(&tokens, &mut findings);
-    macros::scan(&names, &tokens, &mut findings);
-    findings
 }

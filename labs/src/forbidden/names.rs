@@ -3,7 +3,7 @@
 //! Imports apply to the whole file, regardless of the module that contains them.
 
 use super::Findings;
-use super::list::{FORBIDDEN, SUSPICIOUS, contains_forbidden, find};
+use super::list::{contains_forbidden, find};
 use proc_macro2::{Delimiter, Ident, Spacing, Span, TokenStream, TokenTree};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -239,12 +239,8 @@ impl Names {
     }
 
     fn check(&self, path: &[String], span: Span, findings: &mut Findings) {
-        let describe =
-            |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.problem);
-        if let Some(entry) = find(FORBIDDEN, path) {
-            findings.forbid(span, describe(entry), entry.advice);
-        } else if let Some(entry) = find(SUSPICIOUS, path) {
-            findings.flag(span, describe(entry), entry.advice);
+        if let Some(entry) = find(path) {
+            findings.forbid(span, format!("`{}` {}", path.join("::"), entry.problem), entry.advice);
         }
     }
 }
@@ -266,7 +262,7 @@ pub(super) fn unraw(ident: &Ident) -> String {
     ident.to_string().trim_start_matches("r#").to_owned()
 }
 
-fn name(token: &TokenTree) -> Option<String> {
+pub(super) fn name(token: &TokenTree) -> Option<String> {
     if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None }
 }
 

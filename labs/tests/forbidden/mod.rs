@@ -1,7 +1,7 @@
 //! Tests of `labs::forbidden`: constructs are found however they are written, and similar
 //! legitimate code is accepted.
 
-use labs::forbidden::{find_forbidden, find_suspicious, held_for_review};
+use labs::forbidden::{find_forbidden, held_for_review};
 
 const CORE: &str = "raft/src/core/election.rs";
 
@@ -199,10 +199,8 @@ fn all_code_in_graded_builds_is_checked() {
 }
 
 #[test]
-fn unusual_legitimate_code_is_only_flagged() {
-    let text = "fn f() { Box::leak(Box::new(1)); }";
-    assert_accepted(text);
-    assert_eq!(find_suspicious(CORE, text).len(), 1);
+fn unusual_legitimate_code_is_accepted() {
+    assert_accepted("fn f() { Box::leak(Box::new(1)); }");
 }
 
 #[test]
