@@ -30,32 +30,37 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         print!("{}", list(&presets));
         return Ok(ExitCode::SUCCESS);
     }
-    let names = presets.iter().map(|preset| preset.name.clone());
-    let quick_presets = names
-        .filter(|name| !SLOW_PRESETS.contains(&name.as_str()) && !name.starts_with(UNSAFE_PREFIX));
-    let selected = if arguments.bounds.is_empty() {
-        quick_presets.collect()
+
+    let selected: Vec<&str> = if arguments.bounds.is_empty() {
+        presets
+            .iter()
+            .map(|preset| preset.name.as_str())
+            .filter(|name| runs_by_default(name))
+            .collect()
     } else {
-        arguments.bounds.clone()
+        arguments.bounds.iter().map(String::as_str).collect()
     };
+
     let mut code = 0;
-    for bounds in &selected {
+    for bounds in selected {
         let (exploration, elapsed) = explore(&program, bounds, arguments)?;
         if arguments.format == Format::Human {
             // The description of a preset no longer applies if its numbers are overridden.
-            let preset = presets.iter().find(|preset| preset.name == *bounds);
-            print!(
-                "{}",
-                render(&exploration, preset.map(|preset| preset.sentence.as_str()), elapsed)
-            );
+            let preset = presets.iter().find(|preset| preset.name == bounds);
+            let description = preset.map(|preset| preset.sentence.as_str());
+            print!("{}", render(&exploration, description, elapsed));
         }
-        code = match (&exploration.broken, &exploration.unfinished) {
-            (Some(_), _) => 1,
-            (None, Some(_)) if code == 0 => INCOMPLETE_EXIT_CODE,
-            _ => code,
-        };
+        if exploration.broken.is_some() {
+            code = 1;
+        } else if exploration.unfinished.is_some() && code == 0 {
+            code = INCOMPLETE_EXIT_CODE;
+        }
     }
     Ok(ExitCode::from(code))
+}
+
+fn runs_by_default(preset: &str) -> bool {
+    !SLOW_PRESETS.contains(&preset) && !preset.starts_with(UNSAFE_PREFIX)
 }
 
 /// Builds the test programs. Returns the one that supports exploration and scripts, and its
@@ -179,6 +184,18 @@ pub fn render(exploration: &ExploredLine, description: Option<&str>, elapsed: Du
     let progress = &exploration.reached;
     let mut out = format!("{}: {}\n", exploration.name, description.unwrap_or("custom bounds"));
     row(&mut out, "bounds", &exploration.bounds);
+
+    match (&exploration.broken, &exploration.unfinished) {
+        (Some(broken), _) => row(&mut out, "broken", &format!("{broken}.")),
+        (None, Some(reason)) => row(&mut out, "unknown", &format!("{reason}.")),
+        (None, None) => {
+            row(&mut out, "covered", "every state within the bounds; all properties hold.")
+        }
+    }
+    if let Some(actions) = impossible_actions(exploration) {
+        row(&mut out, "left out", &actions);
+    }
+
     let size = format!(
         "{} states, {} transitions, traces of up to {} actions; {} calls into the code",
         HumanCount(progress.states),
@@ -186,23 +203,14 @@ pub fn render(exploration: &ExploredLine, description: Option<&str>, elapsed: Du
         progress.depth,
         HumanCount(progress.changes)
     );
-    let (label, verdict) = match (&exploration.broken, &exploration.unfinished) {
-        (Some(broken), _) => ("broken", format!("{broken}.")),
-        (None, Some(reason)) => ("unknown", format!("{reason}.")),
-        (None, None) => {
-            ("covered", "every state within the bounds; all properties hold.".to_owned())
-        }
-    };
-    row(&mut out, label, &verdict);
-    if let Some(actions) = impossible_actions(exploration) {
-        row(&mut out, "left out", &actions);
-    }
     row(&mut out, "seen", &size);
     let speed = HumanCount(rate(progress.states, elapsed));
     row(&mut out, "took", &format!("{:.1} s, {speed} states/s", elapsed.as_secs_f64()));
     if let Some((count, hash)) = &progress.observed {
         row(&mut out, "digest", &format!("{count} externally visible states, {hash}"));
     }
+
+    // The path is not wrapped, so that it can be copied.
     if let Some(script) = &exploration.script {
         out.push_str(&format!("  script      {script}\n"));
     }
@@ -223,6 +231,8 @@ fn impossible_actions(exploration: &ExploredLine) -> Option<String> {
         .into_iter()
         .filter(|key| bound_of(key).is_some_and(|value| value > 0))
         .collect();
-    (bound_of("log") == Some(0) && !requested.is_empty())
-        .then(|| format!("{}: these need a log; add log=1.", requested.join(", ")))
+    if bound_of("log") != Some(0) || requested.is_empty() {
+        return None;
+    }
+    Some(format!("{}: these need a log; add log=1.", requested.join(", ")))
 }

@@ -108,7 +108,8 @@ fn replay_file(
     let (suites, kit) = suites(arguments, test)?;
     let (suite, test) = run::find_scenario(&suites, test)
         .map_err(|error| CliError { message: format!("{path}: {error}"), ..error })?;
-    if let (Some(recorded), Some(current)) = (&schedule.kit, &kit)
+    if let Some(recorded) = &schedule.kit
+        && let Some(current) = &kit
         && recorded != current
     {
         return Err(CliError::usage(format!(
@@ -116,9 +117,12 @@ fn replay_file(
              differently: shrink the run again with `cargo labs shrink {test} {seed}`"
         )));
     }
+
     let replay_command = format!("cargo labs replay {}", shell_word(&path.to_string()));
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
     let result = binary.run_with_plan((test, *seed), plan, &replay_command, trace)?;
+
+    // Compare the result with the failure that was shrunk.
     let failure = schedule.failure.trim_end_matches('.');
     let is_same = result.key.as_ref() == Some(cause);
     if !is_same && test_cannot_finish(&result) {
@@ -204,13 +208,12 @@ fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
 /// Returns the path of the run's trace and the command that shows it; empty if no trace was
 /// written.
 pub(crate) fn trace_rows(result: &RunLine) -> String {
-    result.trace.as_ref().map_or_else(String::new, |path| {
-        let word = shell_word(path);
-        format!(
-            "  trace       {path}\n              cargo tracecheck view {word} --open\n              \
-             cargo tracecheck log {word}\n"
-        )
-    })
+    let Some(path) = &result.trace else { return String::new() };
+    let word = shell_word(path);
+    format!(
+        "  trace       {path}\n              cargo tracecheck view {word} --open\n              \
+         cargo tracecheck log {word}\n"
+    )
 }
 
 /// Returns the absolute path of the file. Its directory must be writable.

@@ -23,6 +23,9 @@ enum Disruption {
     },
 }
 
+/// Ends a disruption.
+type Undo = Box<dyn FnOnce(&Adversary)>;
+
 /// Whom a trap hits.
 #[derive(Clone, Copy, Debug)]
 enum Victim {
@@ -96,17 +99,12 @@ impl Adversary {
     /// should last, in virtual milliseconds.
     pub fn attack(&self) -> u64 {
         let mut duration_ms = self.dice.draw(3_000..=6_000);
-        let lossy_link = Link::unreliable();
-        let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy_link.clone() };
-        let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
-        let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy_link, jitter, late]);
-        self.sim.links(&link.duplicating(if self.target.repeats {
-            self.dice.pick(&[0, 0, 200])
-        } else {
-            0
-        }));
+        self.sim.links(&self.draw_link());
+
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
-        if let Some(election) = self.target.election.filter(|_| self.dice.percent(20)) {
+        if let Some(election) = self.target.election
+            && self.dice.percent(20)
+        {
             self.repeat_elections(election);
             duration_ms = 9_000;
         } else {
@@ -116,6 +114,7 @@ impl Adversary {
                 self.arm_trap(self.draw_trap(self.draw_fault(&faults)));
             }
         }
+
         for _ in 0..self.dice.draw(0..=2) {
             self.arm_trap(self.draw_trap(self.draw_message_fault()));
         }
@@ -165,13 +164,21 @@ impl Adversary {
         race(self.events.next(trigger), self.sleep_ms(max_ms)).await;
     }
 
+    fn draw_link(&self) -> Link {
+        let lossy_link = Link::unreliable();
+        let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy_link.clone() };
+        let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
+        let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy_link, jitter, late]);
+        let duplicates = if self.target.repeats { self.dice.pick(&[0, 0, 200]) } else { 0 };
+        link.duplicating(duplicates)
+    }
+
     fn draw_fault(&self, faults: &[Fault]) -> Disruption {
-        let is_allowed = |fault: &Fault| {
-            self.target.restart.is_some() || !matches!(fault, Fault::Crash | Fault::PowerFailure)
-        };
-        Disruption::Server(
-            self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()),
-        )
+        let mut faults = faults.to_vec();
+        if self.target.restart.is_none() {
+            faults.retain(|fault| !matches!(fault, Fault::Crash | Fault::PowerFailure));
+        }
+        Disruption::Server(self.dice.pick(&faults))
     }
 
     /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
@@ -244,11 +251,8 @@ impl Adversary {
                 if adversary.attacks.get() != attack {
                     return;
                 }
-                adversary.fire_trap(
-                    &trap,
-                    occurrence,
-                    adversary.dice.draw(trap.duration_ms.clone()),
-                );
+                let duration_ms = adversary.dice.draw(trap.duration_ms.clone());
+                adversary.fire_trap(&trap, occurrence, duration_ms);
                 adversary.sleep_ms(adversary.dice.draw(trap.pause_ms.clone())).await;
             }
         };
@@ -272,38 +276,54 @@ impl Adversary {
     }
 
     fn fire_trap(&self, trap: &Trap, Occurrence { node, peer }: Occurrence, duration_ms: u64) {
-        let pick_neighbor = || Some(self.dice.pick(self.group_of(node.server()?)?).into());
         let (victim, peer) = match trap.victim {
             Victim::Node => (node, peer),
-            Victim::Peer => (peer.or_else(pick_neighbor).unwrap_or(node), Some(node)),
+            Victim::Peer => (peer.or_else(|| self.draw_neighbor(node)).unwrap_or(node), Some(node)),
             Victim::Only(server) => (server.into(), None),
         };
-        let undo: Box<dyn FnOnce(&Adversary)> = match &trap.disruption {
+
+        let undo: Undo = match &trap.disruption {
             Disruption::Server(fault) => {
-                let is_target = |server: &Server| self.group_of(*server).is_some();
-                let involved_server = [Some(victim), peer]
-                    .into_iter()
-                    .flatten()
-                    .filter_map(Node::server)
-                    .find(is_target);
-                let server =
-                    involved_server.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
+                let server = self.choose_server(victim, peer);
                 let damages = self.inject(*fault, server, peer.and_then(Node::server));
                 Box::new(move |adversary| adversary.repair(&damages))
             }
             Disruption::Messages { rule, is_caller } => {
-                let peer = peer
-                    .or_else(pick_neighbor)
-                    .filter(|peer| *peer != victim && self.dice.percent(50));
-                let (caller, callee) =
-                    if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
-                let rule_handle = self.messages.add(rule.clone(), Scope { caller, callee });
+                // Without a peer, the rule applies to the victim's calls with every node.
+                let peer = peer.or_else(|| self.draw_neighbor(node));
+                let peer = peer.filter(|peer| *peer != victim && self.dice.percent(50));
+                let scope = if *is_caller {
+                    Scope { caller: Some(victim), callee: peer }
+                } else {
+                    Scope { caller: peer, callee: Some(victim) }
+                };
+                let rule_handle = self.messages.add(rule.clone(), scope);
                 Box::new(move |adversary| adversary.messages.remove(&rule_handle))
             }
         };
+        self.schedule_undo(undo, trap.end, duration_ms);
+    }
+
+    /// Draws a server of the node's group, which may be the node itself.
+    fn draw_neighbor(&self, node: Node) -> Option<Node> {
+        let group = self.group_of(node.server()?)?;
+        Some(self.dice.pick(group).into())
+    }
+
+    /// Returns the first of the two nodes that may be attacked, or else a random server.
+    fn choose_server(&self, victim: Node, peer: Option<Node>) -> Server {
+        for server in [victim.server(), peer.and_then(Node::server)].into_iter().flatten() {
+            if self.group_of(server).is_some() {
+                return server;
+            }
+        }
+        self.dice.pick(&self.target.groups.concat())
+    }
+
+    /// Undoes a disruption after `duration_ms` or at the event `end`, unless the attack ends first.
+    fn schedule_undo(&self, undo: Undo, end: Option<EventType>, duration_ms: u64) {
         let adversary = self.clone();
         let attack = self.attacks.get();
-        let end = trap.end;
         let task = async move {
             match end {
                 Some(event) => {

@@ -50,6 +50,23 @@ struct Load {
     tasks: usize,
 }
 
+/// Describes how a node's load has grown in a steady state of `ms`, if it has grown too much.
+fn describe_growth(node: Node, early: &Load, late: &Load, ms: u64) -> Option<String> {
+    let sample_ms = ms / 6;
+    if late.tasks > 2 * early.tasks + 3 {
+        Some(format!("the number of tasks of {node} grew from {} to {}", early.tasks, late.tasks))
+    } else if late.requests > 3 * early.requests + ms / 60 {
+        Some(format!(
+            "the requests of {node} grew from {} to {} in {sample_ms} ms",
+            early.requests, late.requests
+        ))
+    } else if late.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
+        Some(format!("{node} still sent {} requests in the last {sample_ms} ms", late.requests))
+    } else {
+        None
+    }
+}
+
 impl Adversary {
     /// Runs a scenario until it ends, or until a task or a monitor finds an unmet expectation.
     ///
@@ -58,12 +75,14 @@ impl Adversary {
     pub async fn supervise(&self, mut scenario: ScenarioFuture) -> ScenarioResult {
         poll_fn(|context| {
             self.checks.scenario_waker.set(Some(context.waker().clone()));
-            let take_failure =
-                || self.checks.failure.take().map(|take_failure| Poll::Ready(Err(take_failure)));
-            take_failure().unwrap_or_else(|| {
-                let result = scenario.as_mut().poll(context);
-                take_failure().unwrap_or(result)
-            })
+            if let Some(failure) = self.checks.failure.take() {
+                return Poll::Ready(Err(failure));
+            }
+            let result = scenario.as_mut().poll(context);
+            match self.checks.failure.take() {
+                Some(failure) => Poll::Ready(Err(failure)),
+                None => result,
+            }
         })
         .await
     }
@@ -108,10 +127,10 @@ impl Adversary {
     /// # Errors
     /// Returns the oldest task that is still running after `within_ms`.
     pub async fn await_tasks(&self, within_ms: u64) -> ScenarioResult {
-        let find_oldest =
-            || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
-        self.wait_until(within_ms, &|| find_oldest().is_none()).await;
-        let Some(Task { node, request, started_at }) = find_oldest() else { return Ok(()) };
+        self.wait_until(within_ms, &|| self.oldest_running_task().is_none()).await;
+        let Some(Task { node, request, started_at }) = self.oldest_running_task() else {
+            return Ok(());
+        };
         Err(unmet(
             DESIGN_SOURCE,
             format!(
@@ -125,6 +144,10 @@ impl Adversary {
              error.",
             self.last_record(node),
         ))
+    }
+
+    fn oldest_running_task(&self) -> Option<Task> {
+        self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned()
     }
 
     fn last_record(&self, node: Node) -> Vec<Witness> {
@@ -167,29 +190,11 @@ impl Adversary {
         self.wait_ms(ms / 6).await;
         let early_loads = self.measure(ms / 6).await;
         self.wait_ms(ms / 2).await;
-        for (node, late_load) in self.measure(ms / 6).await.iter() {
-            let Some(early_loads) = early_loads.get(node) else { continue };
-            let growth = if late_load.tasks > 2 * early_loads.tasks + 3 {
-                format!(
-                    "the number of tasks of {node} grew from {} to {}",
-                    early_loads.tasks, late_load.tasks
-                )
-            } else if late_load.requests > 3 * early_loads.requests + ms / 60 {
-                format!(
-                    "the requests of {node} grew from {} to {} in {} ms",
-                    early_loads.requests,
-                    late_load.requests,
-                    ms / 6
-                )
-            } else if late_load.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
-                format!(
-                    "{node} still sent {} requests in the last {} ms",
-                    late_load.requests,
-                    ms / 6
-                )
-            } else {
-                continue;
-            };
+        let late_loads = self.measure(ms / 6).await;
+
+        for (node, late) in late_loads.iter() {
+            let Some(early) = early_loads.get(node) else { continue };
+            let Some(growth) = describe_growth(*node, early, late, ms) else { continue };
             return Err(unmet(
                 DESIGN_SOURCE,
                 format!("While {situation} for {} s, {growth}.", ms / 1_000),

@@ -38,6 +38,16 @@ pub(crate) enum Location {
     Leader,
 }
 
+impl Location {
+    fn contains(self, record: &Record) -> bool {
+        match self {
+            Location::Anywhere => true,
+            Location::Node(node) => node == record.at.node,
+            Location::Leader => record.state.is_some_and(|state| state.role == Role::Leader),
+        }
+    }
+}
+
 /// The `count`-th next event of a type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
@@ -51,6 +61,20 @@ enum Reaction {
     Wake(Rc<Alarm>),
 }
 
+impl Reaction {
+    fn run(&self, occurrence: Occurrence) {
+        match self {
+            Reaction::Release(latch) => latch.release(),
+            Reaction::Wake(alarm) => {
+                alarm.occurrence.set(Some(occurrence));
+                if let Some(waker) = alarm.waker.take() {
+                    waker.wake();
+                }
+            }
+        }
+    }
+}
+
 #[derive(Default)]
 struct Alarm {
     occurrence: Cell<Option<Occurrence>>,
@@ -61,7 +85,7 @@ struct Alarm {
 pub(crate) struct Events {
     /// The types that nodes have recorded so far, in that order.
     seen_types: RefCell<Vec<EventType>>,
-    /// For each action, a bit for each detail in `seen`, and the triggers that wait for it.
+    /// For each action, a bit for each detail in `seen_types`, and the triggers that wait for it.
     by_action: RefCell<Vec<ActionState>>,
 }
 
@@ -106,6 +130,7 @@ impl Events {
         if matches!(node, Node::Net | Node::Run) || matches!(record.event, Event::Printed { .. }) {
             return;
         }
+
         let (detail, peer) = describe(&record.event);
         let event = EventType { action: record.event.action(), detail };
         self.with_state(event, |state| {
@@ -113,26 +138,15 @@ impl Events {
                 state.details |= 1 << detail;
                 self.seen_types.borrow_mut().push(event);
             }
+
             state.pending_triggers.retain_mut(|(trigger, reaction)| {
-                let is_at_location = match trigger.at {
-                    Location::Anywhere => true,
-                    Location::Node(required_node) => required_node == node,
-                    Location::Leader => {
-                        record.state.is_some_and(|state| state.role == Role::Leader)
-                    }
-                };
-                trigger.count -= u64::from(trigger.event == event && is_at_location);
-                match reaction {
-                    _ if trigger.count > 0 => return true,
-                    Reaction::Release(latch) => latch.release(),
-                    Reaction::Wake(alarm) => {
-                        alarm.occurrence.set(Some(Occurrence { node, peer }));
-                        if let Some(waker) = alarm.waker.take() {
-                            waker.wake();
-                        }
-                    }
+                if trigger.event == event && trigger.at.contains(record) {
+                    trigger.count -= 1;
                 }
-                false
+                if trigger.count == 0 {
+                    reaction.run(Occurrence { node, peer });
+                }
+                trigger.count > 0
             });
         });
     }

@@ -68,10 +68,37 @@ impl Adversary {
     /// Injects a fault. `peer` is the other end of a single link. Returns what
     /// [`repair`](Self::repair) undoes.
     pub(crate) fn inject(&self, fault: Fault, victim: Server, peer: Option<Server>) -> Vec<Damage> {
+        let (mut damages, victims) = self.plan_damages(fault, victim, peer);
+
+        // If the fault model does not allow so many victims, try the same fault with only one.
+        if !self.allows(fault, &victims) {
+            return match fault {
+                Fault::PowerFailure => self.inject(Fault::Crash, victim, peer),
+                Fault::Partition | Fault::Blackout => self.inject(Fault::Isolate, victim, peer),
+                _ => Vec::new(),
+            };
+        }
+
+        damages.extend(victims.into_iter().map(Damage::Blame));
+        for damage in &damages {
+            self.apply_damage(*damage);
+        }
+        damages
+    }
+
+    /// Returns the damages that a fault would cause, and the servers that would count as faulty.
+    fn plan_damages(
+        &self,
+        fault: Fault,
+        victim: Server,
+        peer: Option<Server>,
+    ) -> (Vec<Damage>, Vec<Server>) {
         let group = self.group_of(victim).unwrap_or_default();
         let others: Vec<Server> = group.iter().copied().filter(|other| *other != victim).collect();
+        let peer = peer.filter(|peer| others.contains(peer));
+
         let mut victims = vec![victim];
-        let mut damages = match fault {
+        let damages = match fault {
             Fault::Crash => vec![Damage::Down(victim)],
             Fault::PowerFailure => {
                 victims = group.to_vec();
@@ -81,17 +108,15 @@ impl Adversary {
             Fault::Isolate => links(&[victim], &others, Damage::Cut),
             Fault::Deafen => others.iter().map(|other| Damage::Cut(*other, victim)).collect(),
             Fault::Mute => others.iter().map(|other| Damage::Cut(victim, *other)).collect(),
-            Fault::CutLink => {
-                let peer = peer.filter(|peer| others.contains(peer));
-                let peers =
-                    peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]);
-                links(&[victim], &peers, Damage::Cut)
-            }
+            Fault::CutLink => match peer {
+                Some(peer) => links(&[victim], &[peer], Damage::Cut),
+                None => links(&[victim], &self.dice.sample(&others, 1..=1), Damage::Cut),
+            },
             Fault::Partition => {
                 let ally_count = (group.len() as u64 / 2).saturating_sub(1);
                 let mut side = self.dice.sample(&others, ally_count..=ally_count);
-                if let (Some(ally), Some(peer)) =
-                    (side.first_mut(), peer.filter(|peer| others.contains(peer)))
+                if let Some(ally) = side.first_mut()
+                    && let Some(peer) = peer
                 {
                     *ally = peer;
                 }
@@ -107,18 +132,7 @@ impl Adversary {
             }
             Fault::Slow => links(&[victim], &others, Damage::Slow),
         };
-        if !self.allows(fault, &victims) {
-            return match fault {
-                Fault::PowerFailure => self.inject(Fault::Crash, victim, peer),
-                Fault::Partition | Fault::Blackout => self.inject(Fault::Isolate, victim, peer),
-                _ => Vec::new(),
-            };
-        }
-        damages.extend(victims.into_iter().map(Damage::Blame));
-        for damage in &damages {
-            self.apply_damage(*damage);
-        }
-        damages
+        (damages, victims)
     }
 
     pub(crate) fn is_faulty(&self, server: Server) -> bool {
@@ -168,7 +182,7 @@ impl Adversary {
     fn restart(&self, server: Server) {
         let is_needed = !self.sim.is_up(Node::Server(server))
             && !self.faults.retired.borrow().contains(&server);
-        if let Some(restart) = self.target.restart.as_ref().filter(|_| is_needed) {
+        if is_needed && let Some(restart) = &self.target.restart {
             restart(server);
         }
     }

@@ -86,11 +86,11 @@ impl Observer {
                 }
             }
             Event::LayoutStored { by, layout } => {
-                if layout.latest().number
-                    > std::mem::replace(&mut self.latest_config, layout.latest().number)
-                {
+                let number = layout.latest().number;
+                if number > self.latest_config {
                     self.begun.get_or_default(*by).push(Layout::clone(layout));
                 }
+                self.latest_config = number;
                 self.configs.insert(layout.current.number, layout.current.groups.clone());
             }
             Event::ShardSend { to, shard, .. } => {
@@ -150,13 +150,10 @@ impl Observer {
 
     /// Says where a shard is that has not reached group `to`.
     pub fn whereabouts(&self, shard: Shard, to: GroupId) -> String {
+        let is_installed =
+            matches!(self.statuses.get(&(shard, to)), Some((_, ShardStatus::Frozen)));
         match (self.serving(shard), self.with_status(shard, ShardStatus::Frozen)) {
-            (None, _)
-                if self
-                    .statuses
-                    .get(&(shard, to))
-                    .is_some_and(|(_, status)| *status == ShardStatus::Frozen) =>
-            {
+            (None, _) if is_installed => {
                 format!("{to} has installed shard {shard}, but does not serve it")
             }
             (Some(group), _) => {
@@ -194,9 +191,22 @@ impl Observer {
     /// Explains why a client's last operation had no result. `outcome` completes the sentence "c1/2
     /// …".
     pub fn explain_operation(&self, client: Node, layout: &Layout, outcome: &str) -> Expectation {
+        let (reason, expected) = self.diagnose_operation(client, layout);
+        let (operation, witnesses) = self.operation(client);
+        unmet(
+            "the course's design",
+            format!("{operation} {outcome}: {reason}."),
+            expected,
+            witnesses,
+        )
+    }
+
+    /// Returns why a client's last operation had no result, and what should have happened.
+    fn diagnose_operation(&self, client: Node, layout: &Layout) -> (String, &'static str) {
         let Attempts { call, contacted_groups, reads, .. } = self.attempts(client);
         let shard = shard_of(call.key());
-        let (reason, expected) = match self.serving(shard) {
+
+        match self.serving(shard) {
             None => (
                 self.whereabouts(shard, layout.latest().owners[shard]),
                 "The shard's move should have been completed.",
@@ -233,13 +243,6 @@ impl Observer {
                 "The client should send the request to the shard's owner in the layout that it \
                  read last.",
             ),
-        };
-        let (operation, witnesses) = self.operation(client);
-        unmet(
-            "the course's design",
-            format!("{operation} {outcome}: {reason}."),
-            expected,
-            witnesses,
-        )
+        }
     }
 }

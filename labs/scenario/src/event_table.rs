@@ -121,14 +121,23 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
 /// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs
 /// need one.
 fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize> {
-    let find_restart = |(at, index): (&Stamp, &usize)| {
-        let is_start =
-            |record: &Record| record.at.node == at.node && record.event == Event::NodeStart {};
-        let start = index + records[*index..].iter().position(is_start)?;
-        let is_crash = |record: &Record| matches!(record.event, Event::Crash { server_id } if at.node == server_id.into());
-        Some([records[..start].iter().rposition(is_crash)?, start])
-    };
-    witnesses.iter().filter_map(find_restart).flatten().collect()
+    let mut rows = Vec::new();
+    for (at, &index) in witnesses {
+        if let Some((crash, start)) = next_restart(records, at.node, index) {
+            rows.extend([crash, start]);
+        }
+    }
+    rows
+}
+
+/// Returns the positions of a node's crash and of its first start at or after `from`.
+fn next_restart(records: &[Record], node: Node, from: usize) -> Option<(usize, usize)> {
+    let offset = records[from..]
+        .iter()
+        .position(|record| record.at.node == node && matches!(record.event, Event::NodeStart {}))?;
+    let start = from + offset;
+    let crash = Event::Crash { server_id: node.server()? };
+    Some((records[..start].iter().rposition(|record| record.event == crash)?, start))
 }
 
 /// Returns the last role changes, log changes and client requests on the witnesses' servers, or on
@@ -144,53 +153,72 @@ fn last_changes<'a>(
     let records = &run.records;
     let witness_indexes = positions(records, witnesses.iter().map(|witness| witness.at));
     let nodes: BTreeSet<Node> = witness_indexes.keys().map(|at| at.node).collect();
-    let since_ns = run.virtual_ns.saturating_sub(MAX_AGE_NS);
-    let recent_indexes =
-        (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
-    // In runs with clients, their requests matter more than the log.
-    let has_clients = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
-    let mut columns: BTreeSet<Node> = BTreeSet::new();
-    let mut try_add_column = |index: &usize| {
-        let node = records[*index].at.node;
-        let is_client = |node: &Node| matches!(node, Node::Client(_));
-        let is_relevant = nodes.is_empty() || nodes.contains(&node) || is_client(&node);
-        if !is_relevant || !is_change(records, *index, has_clients) {
-            return false;
-        }
-        // Clients get at most half of the columns, so that the servers fit.
-        let client_count = columns.iter().filter(|node| is_client(node)).count();
-        let has_capacity =
-            columns.len() < MAX_COLUMNS && !(is_client(&node) && client_count >= MAX_COLUMNS / 2);
-        columns.contains(&node) || has_capacity && columns.insert(node)
-    };
-    let mut selected: BTreeSet<usize> =
-        recent_indexes.filter(|index| try_add_column(index)).take(LAST_CHANGES).collect();
+    let mut selected = recent_changes(run, &nodes);
     if selected.is_empty() {
         return None;
     }
-    let is_last = |at: Stamp| {
-        !records
-            .iter()
-            .rev()
-            .take_while(|record| record.at != at)
-            .any(|other| other.at.node == at.node)
-    };
-    // A read changes no state, so nothing else would show it.
-    let is_read = |at: Stamp| {
-        witness_indexes
-            .get(&at)
-            .is_some_and(|index| matches!(records[*index].event, Event::ReadPoint { .. }))
-    };
-    let is_relevant = |witness: &&Witness| {
-        !run.header.scripted.is_empty() || !is_last(witness.at) || is_read(witness.at)
-    };
-    let relevant_witnesses: Vec<Witness> = witnesses.iter().filter(is_relevant).cloned().collect();
-    for index in relevant_witnesses.iter().filter_map(|witness| witness_indexes.get(&witness.at)) {
-        let before =
-            (0..=*index).rev().filter(|other| records[*other].at.node == records[*index].at.node);
-        selected.extend(before.take(ROWS_BEFORE + 1));
+
+    let mut relevant_witnesses = Vec::new();
+    for witness in witnesses {
+        let index = witness_indexes.get(&witness.at).copied();
+        // A read changes no state, so nothing else would show it.
+        let is_read =
+            index.is_some_and(|index| matches!(records[index].event, Event::ReadPoint { .. }));
+        if run.header.scripted.is_empty() && is_last_of_node(records, witness.at) && !is_read {
+            continue;
+        }
+
+        relevant_witnesses.push(witness.clone());
+        if let Some(index) = index {
+            let before =
+                (0..=index).rev().filter(|other| records[*other].at.node == witness.at.node);
+            selected.extend(before.take(ROWS_BEFORE + 1));
+        }
     }
     Some((selected, Cow::Owned(relevant_witnesses)))
+}
+
+/// Returns the last changes on clients and on these nodes, or on all nodes if there are none, as
+/// far as they fit into the columns.
+fn recent_changes(run: &Run, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
+    let records = &run.records;
+    let since_ns = run.virtual_ns.saturating_sub(MAX_AGE_NS);
+    // In runs with clients, their requests matter more than the log.
+    let has_clients = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
+
+    let mut columns = BTreeSet::new();
+    let mut selected = BTreeSet::new();
+    for (index, record) in records.iter().enumerate().rev() {
+        if record.t_ns < since_ns || selected.len() == LAST_CHANGES {
+            break;
+        }
+        let node = record.at.node;
+        let is_relevant = nodes.is_empty() || nodes.contains(&node) || is_client(node);
+        if is_relevant && is_change(records, index, has_clients) && fits(&columns, node) {
+            columns.insert(node);
+            selected.insert(index);
+        }
+    }
+    selected
+}
+
+/// Returns whether a node has a column or can get one. Clients get at most half of the columns, so
+/// that the servers fit.
+fn fits(columns: &BTreeSet<Node>, node: Node) -> bool {
+    if columns.contains(&node) {
+        return true;
+    }
+    let client_count = columns.iter().filter(|column| is_client(**column)).count();
+    columns.len() < MAX_COLUMNS && (!is_client(node) || client_count < MAX_COLUMNS / 2)
+}
+
+fn is_client(node: Node) -> bool {
+    matches!(node, Node::Client(_))
+}
+
+fn is_last_of_node(records: &[Record], at: Stamp) -> bool {
+    let mut later = records.iter().rev().take_while(|record| record.at != at);
+    !later.any(|record| record.at.node == at.node)
 }
 
 /// Returns the last operations that were never answered.
@@ -199,7 +227,9 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     let mut pending = Vec::new();
     for (index, record) in records.iter().enumerate().rev() {
         match &record.event {
-            Event::Return { op, .. } => drop(returned.insert(*op)),
+            Event::Return { op, .. } => {
+                returned.insert(*op);
+            }
             Event::Invoke { op, .. } if !returned.contains(op) => pending.push(index),
             _ => {}
         }

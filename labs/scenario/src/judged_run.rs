@@ -86,10 +86,10 @@ impl JudgedRun {
             bytes: run.as_ref().map_or(0, |run| run.bytes),
             events: run.as_ref().map_or(0, |run| run.records.len() as u64),
             rules: rules.collect(),
-            hash: run
-                .as_ref()
-                .filter(|_| with_hash)
-                .map(|run| format!("{:032x}", trace_file::hash(run))),
+            hash: match &run {
+                Some(run) if with_hash => Some(format!("{:032x}", trace_file::hash(run))),
+                _ => None,
+            },
             cause,
             key,
             report: (!report.is_empty()).then_some(report),
@@ -110,6 +110,7 @@ pub(crate) fn run_and_judge(
         Ok(run) => run,
         Err(error) => return no_run(scenario, seed, error),
     };
+
     // An unimplemented function needs only a one-line report, with no second run and no trace.
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
         let report =
@@ -118,36 +119,45 @@ pub(crate) fn run_and_judge(
         let kind = CauseKind::NotImplemented;
         return JudgedRun::without_trace(Some(run), kind, message.clone(), message, report);
     }
-    let is_missed_by_chance = |failure: &Failure| {
-        failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run)
-    };
-    if let Some(failure) =
-        judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure))
-    {
-        // Stuck code would get stuck again, and every stuck run costs a thread.
-        if failure.kind == CauseKind::Stuck || external::is_breach(&run.ending) {
-            return failed_run(scenario, seed, traces, run, &failure, None);
+
+    if let Some(failure) = judge::failure(scenario, &run) {
+        let is_missed_by_chance =
+            failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run);
+        if !is_missed_by_chance {
+            return investigate(scenario, seed, traces, run, failure);
         }
-        let failure = stranded::explain(&run.records, failure);
-        let inspection = Inspection::for_failure(&run, &failure);
-        let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
-        let step = inspection.and_then(Inspection::finish).filter(|_| difference.is_none());
-        let failure = Failure { fields: step.as_ref().map(field_changes::render), ..failure };
-        return failed_run(scenario, seed, traces, run, &failure, difference);
     }
+
     if repeat == RepeatPolicy::All
         && let Some(difference) = rerun::find_difference(scenario, seed, &run, None)
     {
-        return failed_run(
-            scenario,
-            seed,
-            traces,
-            run,
-            &Failure::not_reproducible(),
-            Some(difference),
-        );
+        let failure = Failure::not_reproducible();
+        return failed_run(scenario, seed, traces, run, &failure, Some(difference));
     }
     passed_run(scenario, seed, run, traces)
+}
+
+/// Repeats a failed run, to check that it is reproducible and to inspect the step that failed.
+fn investigate(
+    scenario: &Scenario,
+    seed: u64,
+    traces: &TracePolicy,
+    run: Run,
+    failure: Failure,
+) -> JudgedRun {
+    // Stuck code would get stuck again, and every stuck run costs a thread.
+    if failure.kind == CauseKind::Stuck || external::is_breach(&run.ending) {
+        return failed_run(scenario, seed, traces, run, &failure, None);
+    }
+
+    let failure = stranded::explain(&run.records, failure);
+    let inspection = Inspection::for_failure(&run, &failure);
+    let difference = rerun::find_difference(scenario, seed, &run, inspection.as_ref());
+    let fields = match inspection.and_then(Inspection::finish) {
+        Some(step) if difference.is_none() => Some(field_changes::render(&step)),
+        _ => None,
+    };
+    failed_run(scenario, seed, traces, run, &Failure { fields, ..failure }, difference)
 }
 
 /// Whether the runs with the next seeds exercise every rule that this one missed. Even correct code
@@ -173,7 +183,7 @@ fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
     let report = report::render_no_run(scenario, seed, &error);
     let (kind, message) = match error {
         GuardError::KitPanic(message) => (CauseKind::Kit, message),
-        GuardError::Stuck(is_stuck) => (CauseKind::Stuck, is_stuck.message()),
+        GuardError::Stuck(stuck) => (CauseKind::Stuck, stuck.message()),
         GuardError::NoProgress(reason) => (CauseKind::NotJudged, reason),
         GuardError::NotStarted => (CauseKind::NotJudged, "The run was not started".to_owned()),
     };
@@ -187,32 +197,31 @@ fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &TracePolicy) ->
         Ending::Wanted(violation) => violation.to_string(),
         _ => String::new(),
     };
-    let keeps_trace = !report.is_empty();
-    let verdict = RunVerdict::Pass;
-    let make_result =
-        |run, trace| JudgedRun { verdict, run: Some(run), cause: None, key: None, report, trace };
-    match traces {
-        TracePolicy::None => return make_result(run, None),
-        TracePolicy::Failing(directory) if !keeps_trace => {
+
+    let written = match traces {
+        TracePolicy::Failing(directory) if report.is_empty() => {
             // Remove the stale trace from an earlier failure. Usually there is none.
             let _ = std::fs::remove_file(trace_path(directory, scenario, seed));
-            return make_result(run, None);
+            None
         }
-        TracePolicy::Failing(_) | TracePolicy::All(_) | TracePolicy::File(_) => {}
-    }
-    match write_trace(traces, scenario, seed, &run, None) {
-        Some(Err(error)) => {
+        _ => write_trace(traces, scenario, seed, &run, None),
+    };
+
+    match written.transpose() {
+        Ok(trace) => JudgedRun {
+            verdict: RunVerdict::Pass,
+            run: Some(run),
+            cause: None,
+            key: None,
+            report,
+            trace,
+        },
+        Err(error) => {
             // The run passed, but its trace was requested and is missing.
             let key = "its trace could not be written".to_owned();
-            JudgedRun::without_trace(
-                Some(run),
-                CauseKind::Trace,
-                error.to_string(),
-                key,
-                error.to_string(),
-            )
+            let message = error.to_string();
+            JudgedRun::without_trace(Some(run), CauseKind::Trace, message.clone(), key, message)
         }
-        written => make_result(run, written.and_then(Result::ok)),
     }
 }
 

@@ -127,51 +127,72 @@ fn parse_options(
         replay_command: None,
         budget: DEFAULT_BUDGET,
     };
+
     let mut rest = arguments.iter();
     while let Some(option) = rest.next() {
         if set_flag(option, &mut options) {
             continue;
         }
         let value = rest.next().with_context(|| format!("{option} needs a value"))?;
-        let parse_error =
-            |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
-        let parse_number = || value.parse::<u64>().map_err(parse_error);
-        let parse_positive = || {
-            parse_number().and_then(|value| {
-                if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) }
-            })
-        };
-        match option.as_str() {
-            "--names" => options.names.extend(value.split(',').map(str::to_owned)),
-            "--seeds" => options.seeds = Seeds::UpTo(parse_positive()?),
-            "--seed" => options.seeds = Seeds::Only(parse_number()?),
-            "--seed-range" => options.seeds = parse_seed_range(value)?,
-            "--jobs" => options.jobs = usize::try_from(parse_positive()?).unwrap_or(usize::MAX),
-            "--trace-dir" => options.traces = TracePolicy::All(PathBuf::from(value)),
-            "--plan" => {
-                options.plan = serde_json::from_str(value).context("invalid plan for --plan")?
-            }
-            "--cores" => process::use_cores(value)?,
-            "--again" => options.replay_command = Some(value.clone()),
-            "--budget" => options.budget = parse_positive()?,
-            "--trace-file" => options.traces = TracePolicy::File(PathBuf::from(value)),
-            _ => bail!("unknown option {option}"),
-        }
+        set_option(option, value, &mut options)?;
     }
-    let mut selected = Vec::new();
-    for name in &options.names {
-        let scenario = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
-        selected.push(*scenario.with_context(|| format!("unknown scenario {name}"))?);
-    }
-    if options.names.is_empty() {
-        selected = scenarios.to_vec();
-    }
+
+    let selected = select(scenarios, &options.names)?;
     let is_single_run =
         matches!((&selected[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
     if matches!(options.traces, TracePolicy::File(_)) && !is_single_run {
         bail!("--trace-file requires a single run: specify one scenario and one seed");
     }
     Ok((selected, options))
+}
+
+/// Returns the scenarios with these names, or all if there are no names.
+fn select(scenarios: &[Scenario], names: &[String]) -> anyhow::Result<Vec<Scenario>> {
+    if names.is_empty() {
+        return Ok(scenarios.to_vec());
+    }
+    let mut selected = Vec::new();
+    for name in names {
+        let scenario = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
+        selected.push(*scenario.with_context(|| format!("unknown scenario {name}"))?);
+    }
+    Ok(selected)
+}
+
+/// Sets an option that takes a value.
+fn set_option(option: &str, value: &str, options: &mut Options) -> anyhow::Result<()> {
+    match option {
+        "--names" => options.names.extend(value.split(',').map(str::to_owned)),
+        "--seeds" => options.seeds = Seeds::UpTo(parse_positive(option, value)?),
+        "--seed" => options.seeds = Seeds::Only(parse_number(option, value)?),
+        "--seed-range" => options.seeds = parse_seed_range(value)?,
+        "--jobs" => {
+            options.jobs = usize::try_from(parse_positive(option, value)?).unwrap_or(usize::MAX)
+        }
+        "--trace-dir" => options.traces = TracePolicy::All(PathBuf::from(value)),
+        "--plan" => {
+            options.plan = serde_json::from_str(value).context("invalid plan for --plan")?
+        }
+        "--cores" => process::use_cores(value)?,
+        "--again" => options.replay_command = Some(value.to_owned()),
+        "--budget" => options.budget = parse_positive(option, value)?,
+        "--trace-file" => options.traces = TracePolicy::File(PathBuf::from(value)),
+        _ => bail!("unknown option {option}"),
+    }
+    Ok(())
+}
+
+fn parse_number(option: &str, value: &str) -> anyhow::Result<u64> {
+    value
+        .parse()
+        .map_err(|_| anyhow!("invalid value for {option}: `{value}`; expected a whole number"))
+}
+
+fn parse_positive(option: &str, value: &str) -> anyhow::Result<u64> {
+    match parse_number(option, value)? {
+        0 => bail!("{option} must be at least 1"),
+        number => Ok(number),
+    }
 }
 
 /// Sets an option that takes no value. Returns false if the option is unknown.
@@ -222,40 +243,50 @@ fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier
 /// ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let tasks_of =
-        |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
-    let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(tasks_of).collect();
+    let mut tasks = Vec::new();
+    for (index, scenario) in scenarios.iter().enumerate() {
+        tasks.extend(options.seeds.for_scenario(scenario).map(|seed| (index, seed)));
+    }
+
     // The first known failing seed of each scenario.
     let first_failures: Vec<AtomicU64> =
         scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let is_skipped = |(scenario, seed): (usize, u64)| {
         options.until_failure && seed > first_failures[scenario].load(Ordering::Relaxed)
     };
-    let work = |task @ (scenario, seed): (usize, u64)| {
-        let run = || run_line(&scenarios[scenario], seed, options);
-        let line = (!is_skipped(task)).then(|| {
-            thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), run)
-        })?;
+    let work = |(scenario, seed): (usize, u64)| {
+        if is_skipped((scenario, seed)) {
+            return None;
+        }
+        let line = thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), || {
+            run_line(&scenarios[scenario], seed, options)
+        });
         if line.verdict != RunVerdict::Pass {
             first_failures[scenario].fetch_min(seed, Ordering::Relaxed);
         }
         Some(line)
     };
+
     let mut runs = 0;
-    let mut print = |task, line: Option<RunLine>| {
+    let mut print = |task, line: Option<RunLine>| match line {
         // All earlier results are known here, so which lines are omitted does not depend on thread
         // timing.
-        let Some(line) = line.filter(|_| !is_skipped(task)) else { return Ok(()) };
-        runs += 1;
-        write_line(&Line::Run(line).to_json())
+        Some(line) if !is_skipped(task) => {
+            runs += 1;
+            write_line(&Line::Run(line).to_json())
+        }
+        _ => Ok(()),
     };
+
     if options.jobs == 1 {
         // Print each result before the next run starts, so that if the program crashes, the output
         // shows which run was in progress.
-        tasks.iter().try_for_each(|task| print(*task, work(*task)))
+        for task in tasks {
+            print(task, work(task))?;
+        }
     } else {
-        run_in_parallel(&tasks, options.jobs, work, print)
-    }?;
+        run_in_parallel(&tasks, options.jobs, work, print)?;
+    }
     write_line(&Line::End { runs }.to_json())
 }
 

@@ -20,9 +20,12 @@ const SEED: u64 = 0;
 /// Plants a violation in the run of the first scenario that passes and contains an election.
 pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
     let candidate = scenarios.iter().find_map(|scenario| {
-        let run =
-            run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
-        plant(run).map(|(run, description)| (scenario, run, description))
+        let run = run::run(scenario, SEED).ok()?;
+        if judge::failure(scenario, &run).is_some() {
+            return None;
+        }
+        let (run, description) = plant(run)?;
+        Some((scenario, run, description))
     });
     let (scenario, run, description) = candidate.with_context(|| {
         format!(
@@ -30,6 +33,8 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
              to plant a violation"
         )
     })?;
+
+    // Judge the changed records from scratch.
     let run = Run::from_records(run.header, run.records, Ending::Completed);
     let prefix = format!("a second leader was planted in {}, but the judge", scenario.name);
     match &run.ending {
@@ -39,6 +44,7 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
         }
         _ => bail!("{prefix} did not report a violation of {RULE}"),
     }
+
     let failure =
         judge::failure(scenario, &run).context("the run passed despite the planted violation")?;
     let failed =
@@ -56,21 +62,10 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
 /// Makes a second server the coordinator right after the first is elected. Also returns a
 /// description of the change.
 fn plant(mut run: Run) -> Option<(Run, String)> {
-    let as_election = |record: &Record| match record.event {
-        Event::CoordElected { server_id, term } => Some((server_id, term)),
-        _ => None,
-    };
-    let index = run.records.iter().position(|record| as_election(record).is_some())?;
-    let (first, term) = as_election(&run.records[index])?;
+    let (index, first, term) = first_election(&run.records)?;
     let before = &run.records[..=index];
-    let second = run.header.voters.iter().copied().filter(|server| *server != first);
-    let second =
-        second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
-            // A server that is already in this term is more plausible.
-            last_record_of(before, *server)
-                .and_then(|record| record.state)
-                .is_some_and(|state| state.term == term)
-        })?;
+    let second = choose_rival(before, &run.header.voters, first, term)?;
+
     let record = second_election(before, second, run.records[index].t_ns, term)?;
     let stamp = record.at;
     run.records.insert(index + 1, record);
@@ -79,6 +74,26 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
         "{second} was also made coordinator of term {term}, right after {first} was elected"
     );
     Some((run, message))
+}
+
+/// Returns the position, the winner and the term of the first election.
+fn first_election(records: &[Record]) -> Option<(usize, Server, Term)> {
+    records.iter().enumerate().find_map(|(index, record)| match record.event {
+        Event::CoordElected { server_id, term } => Some((index, server_id, term)),
+        _ => None,
+    })
+}
+
+/// Chooses another voter that has started. One that is already in this term is more plausible.
+fn choose_rival(
+    before: &[Record],
+    voters: &[Server],
+    leader: Server,
+    term: Term,
+) -> Option<Server> {
+    let others = voters.iter().copied().filter(|server| *server != leader);
+    let last_records = others.filter_map(|server| last_record_of(before, server));
+    last_records.max_by_key(|last| last.state.is_some_and(|state| state.term == term))?.server()
 }
 
 fn last_record_of(records: &[Record], server: Server) -> Option<&Record> {

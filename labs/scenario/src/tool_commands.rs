@@ -29,6 +29,7 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
         .map(|tools| tools.play)
         .or(PLAY.get().copied())
         .context("this test target cannot play scripts")?;
+
     let mut file = None;
     let mut trace = None;
     let mut cores = None;
@@ -39,7 +40,10 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
         "--moments-after" => value.parse().map(moment::report_after).is_ok(),
         _ => false,
     })?;
-    cores.iter().try_for_each(|socket| process::use_cores(socket))?;
+    if let Some(socket) = &cores {
+        process::use_cores(socket)?;
+    }
+
     let file = PathBuf::from(file.context("play needs --script FILE")?);
     let text =
         tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -47,13 +51,14 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
         Some(trace) => TracePolicy::File(PathBuf::from(trace)),
         None => TracePolicy::Failing(trace_file::directory()),
     };
+
     let is_counterexample = text.starts_with(COUNTEREXAMPLE_HEADER);
     let options =
         GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
     let run = guard::guard(options, move || play(&text), Ok)
         .unwrap_or_else(|error| Err(no_run_error(error)));
     let run = run.with_context(|| file.display().to_string())?;
-    if let Some(message) = outdated_message(&run).filter(|_| is_counterexample) {
+    if is_counterexample && let Some(message) = outdated_message(&run) {
         bail!("{}: {message}", file.display());
     }
     print(&Line::Run(judge(&file, run, &traces)))
@@ -125,20 +130,24 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
         _ => false,
     })?;
     let bounds = bounds.context("explore needs --bounds TEXT")?;
-    let directory =
-        directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
+    let directory = match directory {
+        Some(directory) => PathBuf::from(directory),
+        None => trace_file::directory().join("explore"),
+    };
+
     let exploration = match search(explore, bounds.clone(), digest.is_some())? {
         Ok(exploration) => exploration,
-        Err((reached, on_stuck)) => {
-            return print(&Line::Explored(stuck_line(&bounds, reached, &on_stuck)));
+        Err((reached, stuck)) => {
+            return print(&Line::Explored(stuck_line(&bounds, reached, &stuck)));
         }
     };
+
     // Counterexamples for different bounds go in different files.
-    let format_bounds = || exploration.bounds.replace('=', "").replace(' ', "-");
     let file = if bounds == exploration.name {
         bounds
     } else {
-        format!("{}-{}", exploration.name, format_bounds())
+        let suffix = exploration.bounds.replace('=', "").replace(' ', "-");
+        format!("{}-{suffix}", exploration.name)
     };
     print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
@@ -187,7 +196,7 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
                  it"
             )
         }
-        GuardError::Stuck(on_stuck) => anyhow!(on_stuck.message()),
+        GuardError::Stuck(stuck) => anyhow!(stuck.message()),
         GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
         GuardError::NotStarted => anyhow!(
             "the run was not started because stuck code from earlier runs is still holding too \
@@ -218,6 +227,7 @@ fn explored_line(
     let numbers =
         numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
+
     match outcome {
         ExplorationOutcome::NoViolation if line.reached.steps == 0 => {
             line.unfinished = Some(
@@ -234,11 +244,12 @@ fn explored_line(
                 "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: \
                  cargo labs play FILE\n"
             );
-            let write_result = std::fs::create_dir_all(directory)
-                .and_then(|()| std::fs::write(&file, header + &script));
-            write_result.with_context(|| {
-                format!("cannot write the counterexample to {}", file.display())
-            })?;
+            std::fs::create_dir_all(directory)
+                .and_then(|()| std::fs::write(&file, header + &script))
+                .with_context(|| {
+                    format!("cannot write the counterexample to {}", file.display())
+                })?;
+
             let run = judge(&file, *run, &TracePolicy::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));

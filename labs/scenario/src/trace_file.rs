@@ -60,9 +60,10 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
         std::fs::create_dir_all(directory)?;
     }
     let lines = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
-    let ending =
-        failure.and_then(failure_reason).map(|reason| closing_records(&run.records, reason));
-    let (kept_count, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
+    let (kept_count, ending) = match failure.and_then(failure_reason) {
+        Some(reason) => closing_records(&run.records, reason),
+        None => (run.records.len(), Vec::new()),
+    };
     lines.listen(|| {
         for record in run.records[..kept_count].iter().chain(&ending) {
             labrpc::emit(record);
@@ -80,11 +81,10 @@ fn failure_reason(failure: &Failure) -> Option<Failed> {
     let (sentence, expected) = match failure.kind {
         CauseKind::Rule if failure.rule.and_then(tracecheck::rule).is_some() => return None,
         // The location of a panic is more useful than the second sentence.
-        CauseKind::Panic => {
-            let location =
-                failure.location().map_or_else(String::new, |location| format!(" ({location})"));
-            (format!("{message}{location}"), None)
-        }
+        CauseKind::Panic => match failure.location() {
+            Some(location) => (format!("{message} ({location})"), None),
+            None => (message.to_owned(), None),
+        },
         _ => (message.to_owned(), rest.first().map(|(_, text)| text.clone())),
     };
     let witnesses = witnesses.iter().map(|witness| (witness.at, witness.note.clone())).collect();

@@ -63,16 +63,13 @@ fn judged_boxed(
     main: Box<dyn FnOnce(Sim) -> ScenarioFuture>,
 ) -> Run {
     let Setting { header, link, options, without } = setting;
-    let judge = without.iter().fold(Judge::new(&header), |judge, id| judge.without(id));
-    let judge = match REQUIRED_RULES.get() {
-        Some(required) => judge.without_bookkeeping(required),
-        None => judge,
-    };
-    let judge = Rc::new(RefCell::new(judge));
-    let violation: Rc<RefCell<Option<Violation>>> = Rc::default();
+    let judge = Rc::new(RefCell::new(new_judge(&header, without)));
     let limit = options.limit.min(watchdog::max_virtual_time());
     let sim = Sim::new(header.run.seed, Options { plan: thread_plan::current(), limit, ..options });
     sim.links(&link);
+
+    // The judge sees every record, and stops the run at the first violation.
+    let violation: Rc<RefCell<Option<Violation>>> = Rc::default();
     let shared_judge = judge.clone();
     let shared_violation = violation.clone();
     let shared_header = header.clone();
@@ -84,19 +81,26 @@ fn judged_boxed(
         }
         Judge::observe_shared(&shared_judge, record, &shared_violation)
     });
+
+    // If the code under test gets stuck, the guard can still save the records.
     let rescue_sim = sim.clone();
     let rescue_judge = judge.clone();
     let rescue_header = header.clone();
     guard::set_rescue(move || salvage_run(&rescue_sim, &rescue_judge, rescue_header));
+
     let unmet: Rc<RefCell<Option<Expectation>>> = Rc::default();
     let main_sim = sim.clone();
     let unmet_slot = unmet.clone();
     let (outcome, recording) =
         sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
     guard::clear_rescue();
-    let process_ending = external::take_ending().filter(|_| violation.borrow().is_none());
-    let ending = process_ending.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
+
+    let ending = match external::take_ending() {
+        Some(process_ending) if violation.borrow().is_none() => process_ending,
+        _ => ending(outcome, violation.take(), unmet.take()),
+    };
     let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
+
     let counters = sim.counters();
     let fault_log = sim.fault_log();
     let virtual_ns = sim.now().as_nanos() as u64;
@@ -113,6 +117,17 @@ fn judged_boxed(
         rpcs: counters.rpcs,
         bytes: counters.bytes,
         fault_log,
+    }
+}
+
+fn new_judge(header: &Header, without: &[&'static str]) -> Judge {
+    let mut judge = Judge::new(header);
+    for id in without {
+        judge = judge.without(id);
+    }
+    match REQUIRED_RULES.get() {
+        Some(required) => judge.without_bookkeeping(required),
+        None => judge,
     }
 }
 

@@ -9,7 +9,7 @@ use crate::layout::{WIDTH, paragraph};
 use owo_colors::OwoColorize;
 use std::ops::Range;
 use tracecheck::columns::Table;
-use tracecheck::schema::{Event, Node, Record, Stamp};
+use tracecheck::schema::{Event, Kind, Node, Record, Stamp};
 use tracecheck::{ColumnOptions, Overall, Overwrites, Verdict};
 
 /// The width of the marker and time columns of a table. The pages show the script's lines instead
@@ -54,7 +54,7 @@ impl Demo<'_> {
         out.push_str("A faulty implementation and a correct one play the same script.\n\n");
         out.push_str(&labeled_paragraph("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
-        let rule = rule.map_or(String::new(), |rule| format!("{}: {}", rule.id, rule.sentence));
+        let rule = rule.map(|rule| format!("{}: {}", rule.id, rule.sentence)).unwrap_or_default();
         out.push_str(&labeled_paragraph("rule", &rule));
         out.push_str(&format!("\n{}\n", paragraph(&self.notation(), "", "")));
         out
@@ -84,7 +84,7 @@ impl Demo<'_> {
 
     /// Adds the scenes of the faulty implementation, up to the line at which the rule was broken.
     fn add_faulty_run(&self, pages: &mut Vec<String>) {
-        let mut run = Run::start(self, self.faulty, "faulty");
+        let mut run = Run::start(self, Implementation::Faulty);
         for (number, lines, scene) in scenes(self.story) {
             let lines = lines.start..lines.end.min(self.broken_rule.line + 1);
             if lines.start > self.broken_rule.line {
@@ -108,7 +108,6 @@ impl Demo<'_> {
 
     /// Adds the scenes of the correct implementation, starting with the first that differs.
     fn add_correct_run(&self, pages: &mut Vec<String>) {
-        let mut run = Run::start(self, self.correct, "correct");
         let pairs = self.faulty.lines.iter().zip(&self.correct.lines);
         let common_lines = pairs.take_while(|(faulty, correct)| faulty == correct).count();
         let texts: Vec<&str> = self.story.lines().map(|line| line.text.as_str()).collect();
@@ -125,6 +124,8 @@ impl Demo<'_> {
         };
         out.push_str(&paragraph(&difference, "", ""));
         pages.push(format!("{out}\n"));
+
+        let mut run = Run::start(self, Implementation::Correct);
         for (number, lines, scene) in scenes(self.story) {
             if lines.end <= common_lines {
                 run.skip(lines);
@@ -138,27 +139,14 @@ impl Demo<'_> {
     /// resulting states.
     fn comparison(&self) -> String {
         let Some(server) = self.culprit() else { return String::new() };
-        let describe = |recording: &Recording| {
-            let mut views = ClusterView::new(&recording.header);
-            for record in recording.lines.iter().take(self.broken_rule.line + 1).flatten() {
-                views.update(record);
-            }
-            let line = recording.lines.get(self.broken_rule.line).map_or(&[][..], Vec::as_slice);
-            let text = self.story.lines().nth(self.broken_rule.line.saturating_sub(1));
-            let server_records = records_to_show(text.map_or("", Line::verb), line)
-                .filter(|record| record.at.node == server);
-            let actions: Vec<String> = server_records.map(tracecheck::phrase).collect();
-            let state =
-                server.server().map_or(String::new(), |server| views.describe_server(server));
-            format!("{}. State of {server}: {state}.", actions.join("; "))
-        };
-        let faulty = describe(self.faulty);
-        let correct = describe(self.correct);
+        let faulty = self.describe_critical_step(self.faulty, server);
+        let correct = self.describe_critical_step(self.correct, server);
         if faulty == correct {
             let note = "Both behave the same at this step. The difference is in what was committed \
                         earlier.";
             return format!("\n{}\n", paragraph(note, "    ", "    "));
         }
+
         let mut out = format!("\n{}\n", self.bold("    Comparison at this step:"));
         for (name, text) in [("faulty", faulty), ("correct", correct)] {
             out.push_str(&format!(
@@ -167,6 +155,23 @@ impl Demo<'_> {
             ));
         }
         out
+    }
+
+    /// Describes what a node did at the line where the rule was broken, and its state afterwards.
+    fn describe_critical_step(&self, recording: &Recording, node: Node) -> String {
+        let index = self.broken_rule.line;
+        let mut views = ClusterView::new(&recording.header);
+        for record in recording.lines.iter().take(index + 1).flatten() {
+            views.update(record);
+        }
+        let state = node.server().map(|server| views.describe_server(server)).unwrap_or_default();
+
+        let verb = self.story.lines().nth(index.saturating_sub(1)).map_or("", Line::verb);
+        let actions: Vec<String> = records_to_show(verb, records_of_line(recording, index))
+            .filter(|record| record.at.node == node)
+            .map(tracecheck::phrase)
+            .collect();
+        format!("{}. State of {node}: {state}.", actions.join("; "))
     }
 
     /// Returns the server whose record broke the rule.
@@ -178,6 +183,7 @@ impl Demo<'_> {
         let Demo { story, faulty, broken_rule: broken, correct, .. } = self;
         let mut out = format!("{}\n\n", self.heading("summary"));
         let id = &story.rule;
+
         let faulty_summary = format!(
             "broke {} at step {}, after {} events",
             broken.violation.rule.id,
@@ -185,22 +191,9 @@ impl Demo<'_> {
             faulty.event_count()
         );
         out.push_str(&labeled_paragraph("faulty", &faulty_summary));
-        let obligation_count: u64 =
-            correct.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
-        let rule_count =
-            correct.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
-        let frequency = match correct.verdicts.get(id).and_then(obligations) {
-            Some(1) => "once".to_owned(),
-            Some(count) => format!("{count} times"),
-            None => "never exercised".to_owned(),
-        };
-        let correct_summary = format!(
-            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} \
-             obligations of {rule_count} rules in {} events",
-            correct.event_count()
-        );
-        out.push_str(&labeled_paragraph("correct", &correct_summary));
+        out.push_str(&labeled_paragraph("correct", &describe_success(correct, id)));
         out.push('\n');
+
         out.push_str(&labeled_paragraph("paper", &story.paper_section));
         out.push_str(&labeled_paragraph("rule", &format!("cargo tracecheck explain {id}")));
         out.push_str(&labeled_paragraph("test", &format!("cargo labs run {}", story.lab)));
@@ -222,6 +215,29 @@ impl Demo<'_> {
     fn alarm(&self, text: &str) -> String {
         if self.color { text.red().bold().to_string() } else { text.to_owned() }
     }
+}
+
+/// Describes how thoroughly a passing run exercised the rule `id`, and all rules together.
+fn describe_success(recording: &Recording, id: &str) -> String {
+    let counts: Vec<u64> =
+        recording.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).collect();
+    let obligation_count: u64 = counts.iter().sum();
+    let rule_count = counts.len();
+    let frequency = match recording.verdicts.get(id).and_then(obligations) {
+        Some(1) => "once".to_owned(),
+        Some(count) => format!("{count} times"),
+        None => "never exercised".to_owned(),
+    };
+    format!(
+        "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} \
+         obligations of {rule_count} rules in {} events",
+        recording.event_count()
+    )
+}
+
+/// Returns the records that a line of the script caused; none if the run ended before it.
+fn records_of_line(recording: &Recording, index: usize) -> &[Record] {
+    recording.lines.get(index).map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Returns how often a rule was exercised and held; `None` if it never was.
@@ -248,24 +264,43 @@ fn scenes(story: &Story) -> impl Iterator<Item = (usize, Range<usize>, &Scene)> 
     })
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Implementation {
+    Faulty,
+    Correct,
+}
+
+impl Implementation {
+    fn name(self) -> &'static str {
+        match self {
+            Implementation::Faulty => "faulty",
+            Implementation::Correct => "correct",
+        }
+    }
+}
+
 /// The state of one implementation while its scenes are rendered.
 struct Run<'a> {
     demo: &'a Demo<'a>,
     recording: &'a Recording,
     views: ClusterView,
     logs: Overwrites,
-    name: &'static str,
+    implementation: Implementation,
 }
 
 impl<'a> Run<'a> {
     /// Applies the records before the first line.
-    fn start(demo: &'a Demo<'a>, recording: &'a Recording, name: &'static str) -> Run<'a> {
+    fn start(demo: &'a Demo<'a>, implementation: Implementation) -> Run<'a> {
+        let recording = match implementation {
+            Implementation::Faulty => demo.faulty,
+            Implementation::Correct => demo.correct,
+        };
         let mut run = Run {
             demo,
             recording,
             views: ClusterView::new(&recording.header),
             logs: Overwrites::default(),
-            name,
+            implementation,
         };
         run.skip(0..1);
         run
@@ -284,12 +319,13 @@ impl<'a> Run<'a> {
     /// server.
     fn render_scene(&mut self, number: usize, lines: Range<usize>, scene: &Scene) -> String {
         let demo = self.demo;
-        let title =
-            format!("{} implementation, scene {number} of {}", self.name, demo.story.scenes.len());
+        let name = self.implementation.name();
+        let title = format!("{name} implementation, scene {number} of {}", demo.story.scenes.len());
         let mut out = format!("{}\n\n", demo.heading(&title));
         if !scene.narration.is_empty() {
             out.push_str(&format!("{}\n\n", paragraph(&scene.narration, "", "")));
         }
+
         let nodes: Vec<Node> =
             self.recording.header.servers.iter().map(|server| (*server).into()).collect();
         let width = WIDTH - INDENT + TIME_COLUMN_WIDTH;
@@ -300,16 +336,20 @@ impl<'a> Run<'a> {
             table.head(&mut header);
             out.push_str(&strip_time_column(&header));
         }
+
         let end = lines.end;
         for (index, line) in lines.zip(&scene.lines) {
-            let records = self.recording.lines.get(index).map_or(&[][..], Vec::as_slice);
+            let records = records_of_line(self.recording, index);
             out.push_str(&format!("{index:>2}  {}\n", demo.bold(&line.text)));
             self.render_line(line, records, &table, &mut out);
-            if self.name == "correct" && index == demo.broken_rule.line {
+            if self.implementation == Implementation::Correct && index == demo.broken_rule.line {
                 out.push_str(&demo.comparison());
-                out.push_str(if index + 1 < end { "\n" } else { "" });
+                if index + 1 < end {
+                    out.push('\n');
+                }
             }
         }
+
         if !scene.lines.is_empty() {
             out.push('\n');
         }
@@ -352,46 +392,49 @@ impl<'a> Run<'a> {
 /// shown.
 fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item = &'a Record> {
     let is_compound = matches!(verb, "elect" | "settle" | "change" | "propose");
-    let is_outcome = |event: &Event| match event {
+    visible_records(records).filter(move |record| !is_compound || is_outcome(&record.event))
+}
+
+fn is_outcome(event: &Event) -> bool {
+    match event {
         Event::VoteConfirm { .. }
         | Event::CoordElected { .. }
         | Event::CoordCommit { .. }
         | Event::ConfigChange { .. } => true,
         Event::LogWrite { from, .. } => *from > 0,
         _ => false,
-    };
-    visible_records(records).filter(move |record| !is_compound || is_outcome(&record.event))
+    }
 }
 
 /// Filters out the test's own records, and sends that another record already describes.
 fn visible_records(records: &[Record]) -> impl Iterator<Item = &Record> {
-    let is_described = |send: &Record| {
-        let Event::Send { kind, to, .. } = send.event else { return false };
-        records.iter().filter(|record| record.at.node == send.at.node).any(|record| {
-            match &record.event {
-                Event::AppendEntry { to: other, .. } => {
-                    kind.to_string() == "AppendRequest" && *other == to
-                }
-                Event::VoteRequest { .. } => kind.to_string() == "VoteRequest",
-                Event::PreVoteRequest { .. } => kind.to_string() == "PreVoteRequest",
-                _ => false,
-            }
-        })
-    };
     records.iter().filter(move |record| {
         !matches!(record.event, Event::ServerJoining { .. } | Event::ServerJoined { .. })
-            && !is_described(record)
+            && !is_described(record, records)
+    })
+}
+
+/// Returns whether this is a send that another of its node's records describes.
+fn is_described(send: &Record, records: &[Record]) -> bool {
+    let Event::Send { kind, to, .. } = send.event else { return false };
+    let mut own_records = records.iter().filter(|record| record.at.node == send.at.node);
+    own_records.any(|record| match record.event {
+        Event::AppendEntry { to: other, .. } => kind == Kind::AppendRequest && other == to,
+        Event::VoteRequest { .. } => kind == Kind::VoteRequest,
+        Event::PreVoteRequest { .. } => kind == Kind::PreVoteRequest,
+        _ => false,
     })
 }
 
 /// Removes the time column from the rows of a table.
 fn strip_time_column(rows: &str) -> String {
-    let line = |line: &str| {
+    let mut out = String::new();
+    for line in rows.lines() {
         let marker = if line.starts_with('>') { '>' } else { ' ' };
         let rest: String = line.chars().skip(TIME_COLUMN_WIDTH).collect();
-        format!("{marker}{:w$}{rest}\n", "", w = INDENT - 1)
-    };
-    rows.lines().map(line).collect()
+        out.push_str(&format!("{marker:<INDENT$}{rest}\n"));
+    }
+    out
 }
 
 /// Renders a paragraph with a label.

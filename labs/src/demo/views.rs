@@ -18,6 +18,12 @@ struct ServerView {
     disk: (Term, Option<Server>),
 }
 
+impl ServerView {
+    fn has_log(&self) -> bool {
+        self.snapshot_index > 0 || !self.log.is_empty()
+    }
+}
+
 /// The state of all servers.
 #[derive(Clone, Debug)]
 pub struct ClusterView {
@@ -38,18 +44,17 @@ impl ClusterView {
 
     /// Applies the next record.
     pub fn update(&mut self, record: &Record) {
+        // The simulator records a crash, not the server.
         if let Event::Crash { server_id } = record.event
             && let Some(view) = self.servers.get_mut(&server_id)
         {
             view.up = false;
         }
+
         let Some(view) = record.server().and_then(|server| self.servers.get_mut(&server)) else {
             return;
         };
         view.state = record.state.or(view.state);
-        let terms_of = |entries: &[EntryId]| {
-            entries.iter().map(|EntryId(_, term, _)| *term).collect::<Vec<_>>()
-        };
         match &record.event {
             Event::ServerStart { .. } => {
                 *view = ServerView {
@@ -84,36 +89,41 @@ impl ClusterView {
 
     /// Returns one line for each server. Logs and disks are omitted if no server has any.
     pub fn lines(&self) -> Vec<String> {
-        let show_logs =
-            self.servers.values().any(|view| view.snapshot_index > 0 || !view.log.is_empty());
-        let line = |(server, view): (&Server, &ServerView)| {
+        let show_logs = self.servers.values().any(ServerView::has_log);
+        let mut lines = Vec::new();
+        for (&server, view) in &self.servers {
             let mut line =
-                format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
-            if self.is_durable && !self.scripted.contains(server) {
+                format!("{:<4}{}", server.to_string(), self.describe(server, view, show_logs));
+            if self.has_disk(server) {
                 let (term, vote) = view.disk;
                 line = format!("{line:<58}  disk t{term} vote {}", name(vote));
             }
-            line.trim_end().to_owned()
-        };
-        self.servers.iter().map(line).collect()
+            lines.push(line.trim_end().to_owned());
+        }
+        lines
     }
 
     /// Describes the state of a server in one line.
     pub fn describe_server(&self, server: Server) -> String {
-        self.servers.get(&server).map_or(String::new(), |view| {
-            let description =
-                self.describe(server, view, view.snapshot_index > 0 || !view.log.is_empty());
-            let description = description.split_whitespace().collect::<Vec<_>>().join(" ");
-            if self.is_durable && !self.scripted.contains(&server) {
-                let (term, vote) = view.disk;
-                return format!("{description}, and its disk holds t{term} vote {}", name(vote));
-            }
-            description
-        })
+        let Some(view) = self.servers.get(&server) else { return String::new() };
+        let description = self.describe(server, view, view.has_log());
+        let description = description.split_whitespace().collect::<Vec<_>>().join(" ");
+        if !self.has_disk(server) {
+            return description;
+        }
+        let (term, vote) = view.disk;
+        format!("{description}, and its disk holds t{term} vote {}", name(vote))
+    }
+
+    fn has_disk(&self, server: Server) -> bool {
+        self.is_durable && !self.scripted.contains(&server)
     }
 
     fn describe(&self, server: Server, view: &ServerView, show_logs: bool) -> String {
-        let Some(state) = view.state.filter(|_| view.up) else { return "down".to_owned() };
+        let state = match view.state {
+            Some(state) if view.up => state,
+            _ => return "down".to_owned(),
+        };
         let leader = state.leader_id.filter(|leader| *leader != server);
         let role = match (state.role, leader) {
             (Role::Leader, _) => "leader".to_owned(),
@@ -122,6 +132,7 @@ impl ClusterView {
             (Role::Follower, None) => "follower".to_owned(),
             (Role::Follower, Some(leader)) => format!("follower of {leader}"),
         };
+
         let mut line = format!("{role:<16}t{:<3}", state.term);
         if self.scripted.contains(&server) {
             return format!("{line}controlled by the script");
@@ -140,6 +151,10 @@ impl ClusterView {
         }
         line
     }
+}
+
+fn terms_of(entries: &[EntryId]) -> Vec<Term> {
+    entries.iter().map(|EntryId(_, term, _)| *term).collect()
 }
 
 fn name(server: Option<Server>) -> String {

@@ -20,18 +20,12 @@ pub struct Setting {
 /// Returns the settings that apply to builds in `root`, from the environment and from cargo's
 /// configuration files.
 pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) -> Vec<Setting> {
-    let read_variable = |name: &str| {
-        let value = environment(name)?.replace('\u{1f}', " ");
-        let value = value.trim().to_owned();
-        (!value.is_empty()).then(|| Setting { name: name.to_owned(), value, file: None })
-    };
-    let mut settings: Vec<Setting> = ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"]
-        .into_iter()
-        .filter_map(read_variable)
-        .take(1)
-        .collect();
-    let flags_are_set = !settings.is_empty();
-    settings.extend(read_variable("CARGO_BUILD_TARGET"));
+    let flags = read_variable("CARGO_ENCODED_RUSTFLAGS", &environment)
+        .or_else(|| read_variable("RUSTFLAGS", &environment));
+    let flags_are_set = flags.is_some();
+    let mut settings = Vec::from_iter(flags);
+    settings.extend(read_variable("CARGO_BUILD_TARGET", &environment));
+
     let home = environment("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
     // Cargo's home may be one of the folders above `root`.
@@ -42,13 +36,23 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         let files = ["config", "config.toml"].map(|name| folder.join(name));
         let Some(file) = files.into_iter().find(|file| file.is_file()) else { continue };
         let text = tracecheck::text::read(&file).unwrap_or_default();
-        let file_settings = settings_in(&text).into_iter();
-        let applies =
-            |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
-        let to_setting = |(name, value)| Setting { name, value, file: Some(file.clone()) };
-        settings.extend(file_settings.filter(applies).map(to_setting));
+        for (name, value) in settings_in(&text) {
+            let is_overridden = flags_are_set && name.ends_with("rustflags");
+            if !is_overridden {
+                settings.push(Setting { name, value, file: Some(file.clone()) });
+            }
+        }
     }
     settings
+}
+
+/// Returns the setting in an environment variable, unless it is unset or blank.
+fn read_variable(name: &str, environment: impl Fn(&str) -> Option<String>) -> Option<Setting> {
+    let value = environment(name)?.replace('\u{1f}', " ").trim().to_owned();
+    if value.is_empty() {
+        return None;
+    }
+    Some(Setting { name: name.to_owned(), value, file: None })
 }
 
 /// Returns the settings in a cargo configuration file that affect builds. Ignores a file that
@@ -57,9 +61,11 @@ fn settings_in(text: &str) -> Vec<(String, String)> {
     let Ok(file) = text.parse::<DocumentMut>() else { return Vec::new() };
     let mut settings = Vec::new();
     let mut add = |name: String, item: Option<&Item>| {
-        settings.extend(
-            item.and_then(words).filter(|value| !value.is_empty()).map(|value| (name, value)),
-        );
+        if let Some(value) = item.and_then(words)
+            && !value.is_empty()
+        {
+            settings.push((name, value));
+        }
     };
     let build = file.get("build");
     for key in ["rustflags", "target"] {

@@ -4,6 +4,7 @@
 
 use super::{Facts, Guarantee, Line, Location, build_settings};
 use crate::error::CliError;
+use scenario::line::GuaranteeLine;
 
 const GIB: u64 = 1 << 30;
 /// The peak memory needed by a first build or by a `soak` of all tests.
@@ -59,11 +60,14 @@ fn parse_version(version: &str) -> Option<(u32, u32)> {
 
 fn check_rust(facts: &Facts) -> Line {
     let required = facts.min_rust_version.as_deref();
-    let requirement = required
-        .map_or(String::new(), |required| format!("; the course needs {required} or later"));
+    let requirement = match required {
+        Some(required) => format!("; the course needs {required} or later"),
+        None => String::new(),
+    };
+    let remedy = "install Rust from https://rustup.rs, then open a new terminal";
+
     let mut short_versions = Vec::new();
     for (name, version) in [("rustc", &facts.rustc), ("cargo", &facts.cargo)] {
-        let remedy = "install Rust from https://rustup.rs, then open a new terminal";
         let version = match version {
             Some(Ok(version)) => version,
             Some(Err(error)) => {
@@ -75,25 +79,21 @@ fn check_rust(facts: &Facts) -> Line {
                 return Line::fail("rust", message, format!("{remedy}."));
             }
         };
+
         let (Some(actual), Some(minimum)) =
             (parse_version(version), required.and_then(parse_version))
         else {
             let message =
                 format!("{version}: cannot tell whether this is new enough{requirement}.");
-            return Line::warn(
-                "rust",
-                message,
-                "run `rustup update` if the code does not compile.",
-            );
+            let remedy = "run `rustup update` if the code does not compile.";
+            return Line::warn("rust", message, remedy);
         };
         if actual < minimum {
             let message = format!("{version} is too old{requirement}.");
-            return Line::fail(
-                "rust",
-                message,
-                format!("run `rustup update`; without rustup, {remedy}."),
-            );
+            let remedy = format!("run `rustup update`; without rustup, {remedy}.");
+            return Line::fail("rust", message, remedy);
         }
+
         short_versions.push(version.split_whitespace().take(2).collect::<Vec<_>>().join(" "));
     }
     Line::ok("rust", format!("{}{requirement}.", short_versions.join(" and ")))
@@ -258,46 +258,43 @@ fn check_terminal(facts: &Facts) -> Line {
 
 fn check_guarantee(guarantee: &Guarantee) -> Line {
     let build = "run `cargo labs doctor --build`.";
-    let line = match guarantee {
-        Guarantee::NotBuilt => {
-            return Line::warn(
-                "guarantee",
-                "Unknown: the test program has not been built yet.",
-                build,
-            );
-        }
-        Guarantee::BuildFailed => {
-            let message = "Unknown: the test program cannot be built.";
-            return Line::warn(
-                "guarantee",
-                message,
-                "fix the errors above, then run this command again.",
-            );
-        }
-        Guarantee::NoResponse { fresh: true } => {
-            let message = "Unknown: the test program does not report whether runs are \
-                           reproducible. Non-reproducible runs are still detected.";
-            let remedy = "do not use the clock, threads or hash map iteration order in your code.";
-            return Line::warn("guarantee", message, remedy);
-        }
-        Guarantee::NoResponse { fresh: false } => {
-            let message = "Unknown: the test program does not report whether runs are \
-                           reproducible. It may be out of date.";
-            return Line::warn("guarantee", message, build);
-        }
-        Guarantee::Known(line) => line,
+    let (message, remedy) = match guarantee {
+        Guarantee::Known(line) => return check_protections(line),
+        Guarantee::NotBuilt => ("Unknown: the test program has not been built yet.", build),
+        Guarantee::BuildFailed => (
+            "Unknown: the test program cannot be built.",
+            "fix the errors above, then run this command again.",
+        ),
+        Guarantee::NoResponse { fresh: true } => (
+            "Unknown: the test program does not report whether runs are reproducible. \
+             Non-reproducible runs are still detected.",
+            "do not use the clock, threads or hash map iteration order in your code.",
+        ),
+        Guarantee::NoResponse { fresh: false } => (
+            "Unknown: the test program does not report whether runs are reproducible. It may be \
+             out of date.",
+            build,
+        ),
     };
+    Line::warn("guarantee", message, remedy)
+}
+
+fn check_protections(line: &GuaranteeLine) -> Line {
     if line.protected {
         return Line::ok("guarantee", line.sentence.clone());
     }
+
     let protections = [
         ("the clock", line.clock),
         ("randomness", line.randomness),
         ("the iteration order of hash maps", line.hash_order),
         ("threads", line.threads),
     ];
-    let unprotected: Vec<&str> =
-        protections.iter().filter(|(_, protections)| !protections).map(|(name, _)| *name).collect();
+    let unprotected: Vec<&str> = protections
+        .iter()
+        .filter(|(_, is_protected)| !is_protected)
+        .map(|(name, _)| *name)
+        .collect();
     let remedy = match &unprotected[..] {
         [] => "if a run is not reproducible, the cause lies outside the simulation.".to_owned(),
         unprotected => {

@@ -17,7 +17,7 @@ use scenario::external;
 use scenario::line::{Line, Listed, RunLine, RunVerdict};
 use std::num::NonZeroU64;
 use std::path::PathBuf;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -47,10 +47,10 @@ impl Options<'_> {
     /// Validates the options before a build that may take minutes.
     pub(crate) fn check(&self) -> Result<(), CliError> {
         self.end()?;
-        self.arguments
-            .dir
-            .as_deref()
-            .map_or(Ok(()), |directory| check_directory(&run::absolute_path(directory)?))
+        match &self.arguments.dir {
+            Some(directory) => check_directory(&run::absolute_path(directory)?),
+            None => Ok(()),
+        }
     }
 
     /// Returns the end of the seed range (exclusive).
@@ -126,6 +126,7 @@ impl Session {
         let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.arguments;
         let identity = Identity::new(hash(suites)?, *from);
         let target = suites.first().context("no test program was built")?.binary.target();
+
         let directory = match dir {
             Some(directory) => run::absolute_path(directory)?,
             None => {
@@ -136,6 +137,7 @@ impl Session {
             }
         };
         let progress = Progress::open(&directory, identity, *fresh)?;
+
         let mut scenarios = Vec::new();
         for (index, selected) in selected.iter().enumerate() {
             let program = selected.suite.binary.copy_to(&progress.program_path(index))?;
@@ -143,6 +145,7 @@ impl Session {
                 selected.scenarios.iter().map(|scenario| (program.clone(), scenario.clone())),
             );
         }
+
         Ok(Session {
             progress,
             scenarios,
@@ -184,24 +187,12 @@ impl Session {
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
         let total = self.scenarios.iter().map(|(_, scenario)| self.total_runs(scenario)).sum();
         let completed = self.completed_runs();
-        let count = HumanCount(total);
-        match completed {
-            0 => eprintln!(
-                "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to \
-                 resume."
-            ),
-            _ if completed == total => {
-                eprintln!("All {count} runs are already done. Use --fresh to repeat them.")
-            }
-            _ => eprintln!(
-                "Resuming after {} of {count} runs. Use --fresh to start over.",
-                HumanCount(completed)
-            ),
-        }
+        announce(completed, total);
         eprintln!("Progress: {}", relative_path(self.progress.directory()));
         if completed == total {
             return Ok(());
         }
+
         self.progress.delete_report()?;
         let mut bar = Bar::new(total, completed);
         let mut sizes: Vec<BatchSize> = self
@@ -256,17 +247,8 @@ impl Session {
         let to = from + seeds.min(self.remaining_runs(scenario));
         let start = Instant::now();
         let cpu = children_cpu();
-        let mut command = program.command("run");
-        command.args([
-            "--names",
-            &scenario.name,
-            "--seed-range",
-            &format!("{from}..{to}"),
-            "--no-hash",
-        ]);
-        command
-            .args(["--jobs", &self.jobs.to_string()])
-            .env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
+        let command = self.batch_command(program, scenario, from, to);
+
         let mut totals = Totals::default();
         let mut failures = Vec::new();
         let mut has_ended = false;
@@ -284,6 +266,7 @@ impl Session {
         if !has_ended || totals.runs != to - from {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
+
         let cpu_ms =
             children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
         let time_spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
@@ -295,6 +278,17 @@ impl Session {
             spent: time_spent,
             failures,
         }))
+    }
+
+    fn batch_command(&self, program: &Binary, scenario: &Listed, from: u64, to: u64) -> Command {
+        let mut command = program.command("run");
+        command
+            .args(["--names", &scenario.name])
+            .args(["--seed-range", &format!("{from}..{to}")])
+            .arg("--no-hash")
+            .args(["--jobs", &self.jobs.to_string()])
+            .env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
+        command
     }
 
     /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each
@@ -368,6 +362,21 @@ impl Session {
             }
         }
         Ok(())
+    }
+}
+
+/// Tells the user whether the command starts, resumes or has nothing left to do.
+fn announce(completed: u64, total: u64) {
+    let count = HumanCount(total);
+    if completed == 0 {
+        eprintln!(
+            "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to resume."
+        );
+    } else if completed == total {
+        eprintln!("All {count} runs are already done. Use --fresh to repeat them.");
+    } else {
+        let completed = HumanCount(completed);
+        eprintln!("Resuming after {completed} of {count} runs. Use --fresh to start over.");
     }
 }
 

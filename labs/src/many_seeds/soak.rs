@@ -174,39 +174,14 @@ impl Report {
         let mut time_spent = TimeSpent::default();
         let mut failures = Vec::new();
         let mut by_scenario = Vec::new();
-        for &Listed { ref name, seeded: seeded_scenarios, .. } in scenarios {
-            let scenario_progress = progress.scenario(name);
-            totals.add(&scenario_progress.totals);
-            time_spent.add(scenario_progress.time_spent);
-            failures.extend(scenario_progress.failures);
-            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } =
-                scenario_progress.totals;
-            let name = name.clone();
-            by_scenario.push(ScenarioTotals {
-                name,
-                seeded: seeded_scenarios,
-                runs,
-                failed,
-                events,
-                virtual_ns,
-                rpcs,
-                rules,
-            });
+        for scenario in scenarios {
+            let saved = progress.scenario(&scenario.name);
+            totals.add(&saved.totals);
+            time_spent.add(saved.time_spent);
+            failures.extend(saved.failures.into_iter().map(failure_entry));
+            by_scenario.push(scenario_totals(scenario, saved.totals));
         }
-        let custom_rules =
-            totals.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
-        let obligations = tracecheck::rules().iter().map(|rule| rule.id).chain(custom_rules);
-        let obligations = obligations.map(|id| Obligations {
-            rule: id.to_owned(),
-            met: totals.rules.get(id).copied().unwrap_or(0),
-        });
-        let to_entry = |failures: Failures| {
-            let first = failures.seeds.first().copied().unwrap_or_default();
-            FailureEntry {
-                replay: format!("cargo labs replay {} {first}", failures.scenario),
-                failures,
-            }
-        };
+
         let seeded_scenarios = by_scenario.iter().filter(|scenario| scenario.seeded);
         Report {
             soak_report: FORMAT_VERSION,
@@ -225,11 +200,38 @@ impl Report {
             bytes: totals.bytes,
             wall_ms: time_spent.wall_ms,
             cpu_ms: time_spent.cpu_ms,
-            obligations: obligations.collect(),
-            failures: failures.into_iter().map(to_entry).collect(),
+            obligations: obligations(&totals.rules),
+            failures,
             scenarios: by_scenario,
         }
     }
+}
+
+fn scenario_totals(scenario: &Listed, totals: Totals) -> ScenarioTotals {
+    ScenarioTotals {
+        name: scenario.name.clone(),
+        seeded: scenario.seeded,
+        runs: totals.runs,
+        failed: totals.failed,
+        events: totals.events,
+        virtual_ns: totals.virtual_ns,
+        rpcs: totals.rpcs,
+        rules: totals.rules,
+    }
+}
+
+fn failure_entry(failures: Failures) -> FailureEntry {
+    let first = failures.seeds.first().copied().unwrap_or_default();
+    FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
+}
+
+/// Lists the counts of all the judge's rules, followed by those of a project's own rules.
+fn obligations(counts: &BTreeMap<String, u64>) -> Vec<Obligations> {
+    let custom_rules =
+        counts.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
+    let ids = tracecheck::rules().iter().map(|rule| rule.id).chain(custom_rules);
+    ids.map(|id| Obligations { rule: id.to_owned(), met: counts.get(id).copied().unwrap_or(0) })
+        .collect()
 }
 
 /// Renders a readable summary. `file` is the path of the complete report.
@@ -238,19 +240,15 @@ fn render(report: &Report, file: &str) -> String {
     let mut out =
         text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
     out.push('\n');
+
     row(&mut out, "virtual", &text::duration(report.virtual_ns as f64 / 1e9));
     row(&mut out, "events", &HumanCount(report.events).to_string());
-    row(
-        &mut out,
-        "RPCs",
-        &format!("{} ({} bytes)", HumanCount(report.rpcs), HumanCount(report.bytes)),
-    );
+    let rpcs = format!("{} ({} bytes)", HumanCount(report.rpcs), HumanCount(report.bytes));
+    row(&mut out, "RPCs", &rpcs);
+    let wall = text::duration(report.wall_ms as f64 / 1e3);
     let cpu = report.cpu_ms.map_or("unknown".to_owned(), |cpu| text::duration(cpu as f64 / 1e3));
-    row(
-        &mut out,
-        "took",
-        &format!("{} (CPU time: {cpu})", text::duration(report.wall_ms as f64 / 1e3)),
-    );
+    row(&mut out, "took", &format!("{wall} (CPU time: {cpu})"));
+
     let (met, unmet): (Vec<_>, Vec<_>) = report.obligations.iter().partition(|count| count.met > 0);
     let total = HumanCount(met.iter().map(|count| count.met).sum());
     let counts: Vec<String> =
@@ -258,12 +256,10 @@ fn render(report: &Report, file: &str) -> String {
     let rules = text::plural(met.len() as u64, "rule");
     row(&mut out, "rules", &format!("{total} obligations of {rules} met: {}", counts.join(", ")));
     if !unmet.is_empty() {
-        row(
-            &mut out,
-            "not checked",
-            &table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str())),
-        );
+        let ids = table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str()));
+        row(&mut out, "not checked", &ids);
     }
+
     row(&mut out, "build", &report.fingerprint);
     // Paths are not wrapped, so that they can be copied.
     out.push_str(&format!("  {:<12}{file}\n", "report"));

@@ -93,6 +93,32 @@ pub enum NextTask<'a> {
     Done,
 }
 
+impl Test {
+    /// Returns the last result as the grader would record it; `None` before the first build.
+    fn graded_result(&self, lab: &str) -> Option<TestResult> {
+        let graded = points::Test {
+            name: self.name.clone(),
+            part: lab.to_owned(),
+            points: f64::from(self.points?),
+            description: String::new(),
+        };
+        Some(match (self.result, &self.cause) {
+            (Outcome::Passed, _) => TestResult::passed(&graded),
+            (Outcome::Unknown, _) => TestResult::not_run(&graded, ""),
+            (Outcome::Failed(_), None) => TestResult::not_passed(&graded, Status::Failed, ""),
+            (Outcome::Failed(_), Some((cause, key))) => {
+                TestResult::from_cause(&graded, cause, key.clone())
+            }
+        })
+    }
+
+    /// Returns whether the test has no points, and its last run ended in a stub.
+    fn is_blocked(&self) -> bool {
+        let kind = self.cause.as_ref().map(|(cause, _)| cause.kind);
+        self.points == Some(0) && kind == Some(CauseKind::NotImplemented)
+    }
+}
+
 impl PartProgress {
     /// Returns the functions that are still stubs.
     pub fn stubs(&self) -> impl Iterator<Item = &Function> {
@@ -112,35 +138,15 @@ impl PartProgress {
     /// Returns the last results as the grader would record them; `None` before the first build. A
     /// test that has not run earns and deducts nothing.
     pub fn results(&self) -> Option<Vec<TestResult>> {
-        let result_of = |test: &Test| {
-            let graded = points::Test {
-                name: test.name.clone(),
-                part: self.lab.clone(),
-                points: f64::from(test.points?),
-                description: String::new(),
-            };
-            Some(match (test.result, &test.cause) {
-                (Outcome::Passed, _) => TestResult::passed(&graded),
-                (Outcome::Unknown, _) => TestResult::not_run(&graded, ""),
-                (Outcome::Failed(_), None) => TestResult::not_passed(&graded, Status::Failed, ""),
-                (Outcome::Failed(_), Some((cause, key))) => {
-                    TestResult::from_cause(&graded, cause, key.clone())
-                }
-            })
-        };
-        self.tests.iter().map(result_of).collect()
+        self.tests.iter().map(|test| test.graded_result(&self.lab)).collect()
     }
 
     /// Leaves out the tests without points that wait for another part's stub. They cost nothing,
     /// and nothing in this part can make them pass.
     #[must_use]
     pub fn without_blocked_tests(mut self) -> PartProgress {
-        let is_blocked = |test: &Test| {
-            let kind = test.cause.as_ref().map(|(cause, _)| cause.kind);
-            test.points == Some(0) && kind == Some(CauseKind::NotImplemented)
-        };
         if self.stubs().next().is_none() {
-            self.tests.retain(|test| test.is_stale || !is_blocked(test));
+            self.tests.retain(|test| test.is_stale || !test.is_blocked());
         }
         self
     }
@@ -210,7 +216,9 @@ impl Course {
         let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
             .unwrap_or_default();
         let extra_parts = crate::extra_parts::find(root);
-        let parts = list.parts.iter().map(|part| {
+
+        let mut parts = Vec::new();
+        for part in &list.parts {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
             let mut progress = PartProgress {
                 lab: part.lab.clone(),
@@ -221,9 +229,9 @@ impl Course {
             };
             progress.tests.retain(|test| !syllabus.dropped.contains(&test.name));
             scenario::sort_in_book_order(root, &mut progress.tests, |test| &test.name);
-            Ok(progress.without_impossible_results().without_blocked_tests())
-        });
-        Ok(Course { parts: parts.collect::<Result<_, CliError>>()?, syllabus })
+            parts.push(progress.without_impossible_results().without_blocked_tests());
+        }
+        Ok(Course { parts, syllabus })
     }
 
     /// Returns the part that the student is working on: a started part with work remaining. Failing
@@ -233,11 +241,10 @@ impl Course {
         let parts = self.own_parts();
         let first_unstarted =
             parts.iter().rposition(|part| part.is_started()).map_or(0, |last| last + 1);
-        let is_open = |part: &&&PartProgress| part.is_unfinished();
         let in_progress = parts.iter().find(|part| part.is_unfinished() && part.is_started());
         in_progress
-            .or_else(|| parts[first_unstarted..].iter().find(is_open))
-            .or_else(|| parts.iter().find(is_open))
+            .or_else(|| parts[first_unstarted..].iter().find(|part| part.is_unfinished()))
+            .or_else(|| parts.iter().find(|part| part.is_unfinished()))
             .or_else(|| parts.iter().find(|part| !part.is_provided && part.needs_run()))
             .copied()
     }
@@ -251,10 +258,10 @@ impl Course {
     /// style, the parts after lab 2A have no stubs to begin with, so they count only once the
     /// student has marked a function for them.
     pub fn implemented(&self) -> impl Iterator<Item = &str> {
-        let is_done = |part: &&PartProgress| {
-            !part.is_provided && part.is_started() && part.stubs().next().is_none()
-        };
-        self.parts.iter().filter(is_done).map(|part| part.lab.as_str())
+        self.parts
+            .iter()
+            .filter(|part| !part.is_provided && part.is_started() && part.stubs().next().is_none())
+            .map(|part| part.lab.as_str())
     }
 
     /// Returns the next task in the course.
@@ -295,40 +302,39 @@ fn last_modified_ms(folder: &Path) -> u64 {
 
 /// Reads the files of a part.
 fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
-    let read = |file: &String| match std::fs::read(root.join(file)) {
-        Ok(bytes) => Ok((file.clone(), String::from_utf8_lossy(&bytes).into_owned())),
-        Err(error) => Err(CliError::failed(format!(
-            "cannot read {file}: {error}. It contains functions for {}; to restore it, run `git \
-             restore {file}`",
-            part.lab
-        ))),
-    };
-    part.files.iter().map(read).collect()
+    let mut texts = Vec::new();
+    for file in &part.files {
+        let bytes = std::fs::read(root.join(file)).map_err(|error| {
+            CliError::failed(format!(
+                "cannot read {file}: {error}. It contains functions for {}; to restore it, run \
+                 `git restore {file}`",
+                part.lab
+            ))
+        })?;
+        texts.push((file.clone(), String::from_utf8_lossy(&bytes).into_owned()));
+    }
+    Ok(texts)
 }
 
 /// Returns the functions of a part: first those with hints, in the order of the hints, then those
 /// that only have a marker.
 fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
-    let to_function = |name: &String| {
-        let locate = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
-        let locations: Vec<Location> = texts.iter().filter_map(locate).collect();
-        Function {
-            name: name.clone(),
-            location: locations
-                .iter()
-                .find(|location| location.task.is_some())
-                .or(locations.first())
-                .cloned(),
-            is_implemented: !texts.iter().any(|(_, text)| stubs::is_stub(text, &part.lab, name)),
-        }
-    };
     let mut names: Vec<String> = hints.functions.iter().map(|hints| hints.name.clone()).collect();
     for name in texts.iter().flat_map(|(_, text)| stubs::marked_functions(text, &part.lab)) {
         if !names.contains(&name) {
             names.push(name);
         }
     }
-    names.iter().map(to_function).collect()
+    names.into_iter().map(|name| find_function(name, &part.lab, texts)).collect()
+}
+
+fn find_function(name: String, lab: &str, texts: &[(String, String)]) -> Function {
+    let locations: Vec<Location> =
+        texts.iter().filter_map(|(file, text)| stubs::locate(file, text, lab, &name)).collect();
+    let with_task = locations.iter().find(|location| location.task.is_some());
+    let location = with_task.or(locations.first()).cloned();
+    let is_implemented = !texts.iter().any(|(_, text)| stubs::is_stub(text, lab, &name));
+    Function { name, location, is_implemented }
 }
 
 /// Returns the tests of a part. Before the first build, their names come from the hints.
@@ -344,12 +350,15 @@ fn tests(
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
-    let to_test = |name: &String| {
-        let (listed, modified_ms) = scenarios
-            .get(name)
-            .map_or((None, 0), |(listed, modified_ms)| (Some(listed), *modified_ms));
+
+    let mut tests = Vec::new();
+    for name in names {
+        let (listed, modified_ms) = match scenarios.get(name) {
+            Some((listed, modified_ms)) => (Some(listed), *modified_ms),
+            None => (None, 0),
+        };
         let last = last.get(name);
-        Test {
+        tests.push(Test {
             name: name.clone(),
             description: listed.map(|listed| listed.sentence.clone()),
             points: listed.map(|listed| listed.points),
@@ -360,7 +369,7 @@ fn tests(
             },
             cause: last.and_then(|last| Some((last.cause.clone()?, last.key.clone()))),
             is_stale: last.is_some_and(|last| modified_ms > last.result.built_ms),
-        }
-    };
-    names.into_iter().map(to_test).collect()
+        });
+    }
+    tests
 }

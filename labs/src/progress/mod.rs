@@ -112,20 +112,23 @@ pub(crate) fn describe_points(points: Points) -> String {
 }
 
 fn describe_part(out: &mut String, part: &PartProgress) {
-    let mut add_entry = |label: &str, text: &str| {
+    let not_run = part.tests.iter().filter(|test| test.result == Outcome::Unknown);
+    let entries = [
+        ("to write", list(part.stubs().map(|function| function.name.as_str()))),
+        ("failed", list_tests(part.failed())),
+        ("passed", list_tests(part.passed())),
+        ("not run yet", list_tests(not_run)),
+    ];
+    for (label, text) in entries {
         if !text.is_empty() {
             let prefix = format!("  {label:<width$}", width = INDENT - 2);
-            out.push_str(&format!("{}\n", paragraph(text, &prefix, &" ".repeat(INDENT))));
+            out.push_str(&format!("{}\n", paragraph(&text, &prefix, &" ".repeat(INDENT))));
         }
-    };
-    let tests = |tests: &mut dyn Iterator<Item = &Test>| list(tests.map(|test| test.name.as_str()));
-    add_entry("to write", &list(part.stubs().map(|function| function.name.as_str())));
-    add_entry("failed", &tests(&mut part.failed()));
-    add_entry("passed", &tests(&mut part.passed()));
-    add_entry(
-        "not run yet",
-        &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)),
-    );
+    }
+}
+
+fn list_tests<'a>(tests: impl Iterator<Item = &'a Test>) -> String {
+    list(tests.map(|test| test.name.as_str()))
 }
 
 /// Joins the first few names, followed by a count of the rest.
@@ -140,35 +143,33 @@ pub(crate) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
 
 /// Describes the next task: a sentence, followed by helpful commands.
 pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
-    let (message, commands) = match next {
+    match next {
         NextTask::Write(part, function) => {
-            let location = function.location.as_ref();
-            let location =
-                location.map(|location| format!("in {}, line {}", location.file, location.line));
-            let location = location.unwrap_or_else(|| format!("for {}", part.lab));
-            (
-                format!("Next: write {} {location}.", function.name),
-                vec!["cargo labs hint".to_owned()],
-            )
+            let location = match &function.location {
+                Some(location) => format!("in {}, line {}", location.file, location.line),
+                None => format!("for {}", part.lab),
+            };
+            let message = format!("Next: write {} {location}.", function.name);
+            with_commands(&message, &["cargo labs hint"])
         }
         NextTask::Fix(_, test) => {
             let seed = if let Outcome::Failed(seed) = test.result { seed } else { 0 };
-            let commands = vec![
-                format!("cargo labs replay {} {seed}", test.name),
-                "cargo labs hint".to_owned(),
-            ];
-            (format!("Next: find out why {} fails.", test.name), commands)
+            let message = format!("Next: find out why {} fails.", test.name);
+            let replay = format!("cargo labs replay {} {seed}", test.name);
+            with_commands(&message, &[&replay, "cargo labs hint"])
         }
-        NextTask::Run(part) => (
-            format!("Next: run the tests for {}.", part.lab),
-            vec![format!("cargo labs run {}", part.lab)],
+        NextTask::Run(part) => {
+            let message = format!("Next: run the tests for {}.", part.lab);
+            with_commands(&message, &[&format!("cargo labs run {}", part.lab)])
+        }
+        NextTask::Done => with_commands(
+            "All functions are implemented and all tests passed. To test with more seeds:",
+            &["cargo labs stress lab"],
         ),
-        NextTask::Done => {
-            let message =
-                "All functions are implemented and all tests passed. To test with more seeds:";
-            (message.to_owned(), vec!["cargo labs stress lab".to_owned()])
-        }
-    };
+    }
+}
+
+fn with_commands(message: &str, commands: &[&str]) -> String {
     let commands: String = commands.iter().map(|command| format!("  {command}\n")).collect();
-    format!("{}\n{commands}", paragraph(&message, "", ""))
+    format!("{}\n{commands}", paragraph(message, "", ""))
 }

@@ -73,10 +73,7 @@ struct Shared {
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    let shard_script = |name: &String| {
-        shards::read_script(Path::new(name)).or(name.starts_with("lab6").then(Vec::new))
-    };
-    if let Some(steps) = arguments.what.as_ref().and_then(shard_script) {
+    if let Some(steps) = arguments.what.as_deref().and_then(shard_steps) {
         if arguments.export.is_some() || arguments.seed.is_some() {
             return Err(CliError::usage(
                 "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. \
@@ -85,6 +82,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         }
         return shards::main(&workspace, steps);
     }
+
     let program = match &arguments.binary {
         Some(path) => {
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -97,30 +95,14 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         None => {
             Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() }
         }
-        Some(name) => match (trace_run_id(name), arguments.seed) {
-            // The same test and seed give the same run, played with the current code.
-            (Some(RunId { name, seed }), None) => {
-                script_for_run(&program, &name, seed, &workspace.root)?
-            }
-            (None, None) if !name.starts_with("lab") || Path::new(name).exists() => {
-                read(name, &workspace.root)?
-            }
-            (_, seed) => script_for_run(&program, name, seed.unwrap_or(0), &workspace.root)?,
-        },
+        Some(name) => load_script(&program, name, arguments.seed, &workspace.root)?,
     };
     let questions = match &arguments.questions {
         None => json!([]),
-        Some(file) => std::fs::read(file)
-            .ok()
-            .and_then(|text| serde_json::from_slice(&text).ok())
-            .ok_or_else(|| {
-                CliError::usage(format!(
-                    "{} contains no questions: use a file written by `cargo labs quiz`",
-                    file.display()
-                ))
-            })?,
+        Some(file) => read_questions(file)?,
     };
     let session = Session::new(parts, questions)?;
+
     if let Some(file) = &arguments.export {
         let page = page(&session.data(&program, &script, None)?, false);
         std::fs::write(file, page).map_err(|error| {
@@ -129,6 +111,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         println!("wrote {}, a standalone page that works without a server", file.display());
         return Ok(ExitCode::SUCCESS);
     }
+
     // Reports errors in the script here instead of in the browser.
     session.data(&program, &script, None)?;
     let server = HttpServer::open(arguments.port)?;
@@ -139,6 +122,45 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         let watcher = shared.clone();
         std::thread::spawn(move || watcher.rebuild_after_edits());
     }
+    announce(&server, arguments);
+    server.serve(move |request| shared.handle(&request, &script))
+}
+
+/// Returns the initial steps if `name` is lab 6 or a script for its sharded store.
+fn shard_steps(name: &str) -> Option<Vec<String>> {
+    match shards::read_script(Path::new(name)) {
+        None if name.starts_with("lab6") => Some(Vec::new()),
+        steps => steps,
+    }
+}
+
+/// Returns the script for `name`, which is a trace, a script, a demo or a test.
+fn load_script(
+    program: &Binary,
+    name: &str,
+    seed: Option<u64>,
+    root: &Path,
+) -> Result<Script, CliError> {
+    match (trace_run_id(name), seed) {
+        // The same test and seed give the same run, played with the current code.
+        (Some(RunId { name, seed }), None) => script_for_run(program, &name, seed, root),
+        (None, None) if !name.starts_with("lab") || Path::new(name).exists() => read(name, root),
+        (_, seed) => script_for_run(program, name, seed.unwrap_or(0), root),
+    }
+}
+
+fn read_questions(file: &Path) -> Result<serde_json::Value, CliError> {
+    let questions = std::fs::read(file).ok().and_then(|text| serde_json::from_slice(&text).ok());
+    questions.ok_or_else(|| {
+        CliError::usage(format!(
+            "{} contains no questions: use a file written by `cargo labs quiz`",
+            file.display()
+        ))
+    })
+}
+
+/// Prints the page's URL, and opens it in a browser unless the user has declined.
+fn announce(server: &HttpServer, arguments: &StepArguments) {
     let note = match arguments.questions {
         None => {
             "Whenever you save your code, the page replays the same steps with the new version."
@@ -154,7 +176,6 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     {
         println!("Cannot launch a browser: {error}. Open the URL manually.");
     }
-    server.serve(move |request| shared.handle(&request, &script))
 }
 
 /// Returns the initial configurations that a session can start with: a name, and the script lines
@@ -249,7 +270,8 @@ pub fn convert_run(
             }
         }));
     };
-    if let Some(file) = script_path(name, root).filter(|_| !is_seeded) {
+
+    if !is_seeded && let Some(file) = script_path(name, root) {
         return Ok((read(&file.display().to_string(), root)?, Vec::new()));
     }
     let mut command = program.command("retell");
@@ -314,17 +336,21 @@ impl Shared {
     }
 
     fn handle(&self, request: &Request, initial_script: &Script) -> Response {
+        self.route(request, initial_script)
+            .unwrap_or_else(|error| Response::bad_request(error.to_string()))
+    }
+
+    fn route(&self, request: &Request, initial_script: &Script) -> Result<Response, CliError> {
         let (program, number) = self.program();
-        let response = match (request.method.as_str(), request.path.as_str()) {
-            ("GET", "") => self
-                .session
-                .data(&program, initial_script, Some(number))
-                .map(|data| Response::html(page(&data, true))),
+        match (request.method.as_str(), request.path.as_str()) {
+            ("GET", "") => {
+                let data = self.session.data(&program, initial_script, Some(number))?;
+                Ok(Response::html(page(&data, true)))
+            }
             ("GET", "export") => {
                 let script = self.session.last_script();
-                self.session
-                    .data(&program, &script, None)
-                    .map(|data| Response::html(page(&data, false)))
+                let data = self.session.data(&program, &script, None)?;
+                Ok(Response::html(page(&data, false)))
             }
             ("GET", "trace") => self.session.trace().map(Response::html),
             ("GET", path) if path.starts_with("code?seen=") => {
@@ -332,21 +358,17 @@ impl Shared {
                 Ok(Response::json(self.wait_for_build(seen).to_string()))
             }
             ("POST", "play") => {
-                request.json::<PlayRequest>().and_then(|PlayRequest { script, known }| {
-                    self.session
-                        .play(&program, &script, known)
-                        .map(|result| Response::json(result.json(&json!({}))))
-                })
+                let PlayRequest { script, known } = request.json()?;
+                let result = self.session.play(&program, &script, known)?;
+                Ok(Response::json(result.json(&json!({}))))
             }
             ("POST", "keep") => {
-                request.json::<SaveRequest>().and_then(|SaveRequest { script, name }| {
-                    session::save(&self.workspace.root, program.directory(), &name, &script)
-                        .map(Response::text)
-                })
+                let SaveRequest { script, name } = request.json()?;
+                session::save(&self.workspace.root, program.directory(), &name, &script)
+                    .map(Response::text)
             }
-            _ => return Response::not_found(),
-        };
-        response.unwrap_or_else(|error| Response::bad_request(error.to_string()))
+            _ => Ok(Response::not_found()),
+        }
     }
 
     /// Waits for a build newer than the one the page last saw.

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use tempfile::TempDir;
 use tracecheck::read::Reader;
-use tracecheck::schema::{Event, Record, Stamp};
+use tracecheck::schema::{Event, Record};
 
 /// The keywords that start cluster setup lines. All other lines are steps.
 const SETUP_KEYWORDS: [&str; 13] = [
@@ -169,18 +169,20 @@ impl Session {
         let trace = self.folder.path().join("trace.jsonl");
         fs::write(&file, script.text())
             .with_context(|| format!("cannot write {}", file.display()))?;
+
         let mut command = program.command("play");
         command.arg("--script").arg(&file).arg("--trace-file").arg(&trace);
         command.args(["--moments-after", &known_count.to_string()]);
+
         let mut moments = Vec::new();
         let mut result = None;
         let status = program.lines(&mut command, |line| {
             // These lines are not parsed, because there can be thousands and only the page reads
             // them.
-            if let Some(moment) =
-                line.strip_prefix(MOMENT_PREFIX).and_then(|rest| rest.split_once("\"state\":"))
+            if let Some(rest) = line.strip_prefix(MOMENT_PREFIX)
+                && let Some((_, state)) = rest.split_once("\"state\":")
             {
-                moments.push(moment.1.strip_suffix('}').unwrap_or_default().to_owned());
+                moments.push(state.strip_suffix('}').unwrap_or_default().to_owned());
                 return;
             }
             match serde_json::from_str(line) {
@@ -193,6 +195,7 @@ impl Session {
         })?;
         let run =
             result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
+
         last.clone_from(script);
         let ending = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
         Ok(PlayResult { moments, ending })
@@ -201,8 +204,8 @@ impl Session {
     /// Returns the last run as a `tracecheck view` page.
     pub(super) fn trace(&self) -> Result<String, CliError> {
         let _last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
-        let (trace, page) =
-            (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
+        let trace = self.folder.path().join("trace.jsonl");
+        let page = self.folder.path().join("trace.html");
         let program = raftlab_cargo::program("tracecheck").map_err(CliError::failed)?;
         let mut command = Command::new(&program);
         command.arg("view").arg(&trace).arg("--output").arg(&page);
@@ -235,55 +238,59 @@ fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let rule_id = run.cause.as_ref().and_then(|cause| cause.rule.as_deref());
     let mut failed = verdicts.iter().flat_map(|verdicts| verdicts.failed());
     let violation = failed.find(|violation| rule_id.is_none_or(|rule| violation.rule.id == rule));
-    // The trace also reports failures that do not violate any rule in the catalogue.
-    let is_rule = violation.is_some_and(|violation| tracecheck::rule(violation.rule.id).is_some());
-    let message = run.cause.as_ref().map(|cause| cause.sentence.clone());
-    let report = run.report.clone().unwrap_or_default();
+
+    let sentence = match (&run.cause, violation) {
+        (Some(cause), _) => cause.sentence.clone(),
+        (None, Some(violation)) => violation.sentence.clone(),
+        (None, None) => {
+            let report = run.report.as_deref().unwrap_or_default();
+            report.lines().next().unwrap_or("the run failed").to_owned()
+        }
+    };
     let records = parse_records(&text);
-    let t_ns = run.virtual_ns;
-    let printed = printed_lines(&records);
-    let Some(violation) = violation else {
-        let sentence =
-            message.unwrap_or_else(|| report.lines().next().unwrap_or("the run failed").to_owned());
-        return RunEnding {
-            rule: None,
-            sentence,
-            should: None,
-            witnesses: Vec::new(),
-            t_ns,
-            printed,
-        };
+    let mut ending = RunEnding {
+        rule: None,
+        sentence,
+        should: None,
+        witnesses: Vec::new(),
+        t_ns: run.virtual_ns,
+        printed: printed_lines(&records),
     };
-    let time_of =
-        |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
-    let witness = |witness: &tracecheck::Witness| Witness {
-        t_ns: time_of(witness.at),
-        server: witness.at.node.to_string(),
-        note: witness.note.clone(),
-    };
-    RunEnding {
-        rule: is_rule.then(|| format!("{} broken", violation.rule.id)),
-        sentence: message.unwrap_or_else(|| violation.sentence.clone()),
-        should: if is_rule {
-            Some(format!("{} ({})", violation.rule.sentence, violation.rule.source))
-        } else {
-            violation.expected.clone()
-        },
-        witnesses: violation.witnesses.iter().map(witness).collect(),
-        t_ns,
-        printed,
+    let Some(violation) = violation else { return ending };
+
+    // The trace also reports failures that do not violate any rule in the catalogue.
+    if tracecheck::rule(violation.rule.id).is_some() {
+        ending.rule = Some(format!("{} broken", violation.rule.id));
+        ending.should = Some(format!("{} ({})", violation.rule.sentence, violation.rule.source));
+    } else {
+        ending.should = violation.expected.clone();
     }
+    for witness in &violation.witnesses {
+        let record = records.iter().find(|record| record.at == witness.at);
+        ending.witnesses.push(Witness {
+            t_ns: record.map_or(0, |record| record.t_ns),
+            server: witness.at.node.to_string(),
+            note: witness.note.clone(),
+        });
+    }
+    ending
 }
 
+/// Returns the last lines that were printed.
 fn printed_lines(records: &[Record]) -> Vec<PrintedLine> {
-    let line = |record: &Record| match &record.event {
-        Event::Printed { by: node, line } => {
-            Some(PrintedLine { t_ns: record.t_ns, server: node.to_string(), line: line.clone() })
+    let mut lines = Vec::new();
+    for record in records.iter().rev() {
+        if let Event::Printed { by, line } = &record.event {
+            lines.push(PrintedLine {
+                t_ns: record.t_ns,
+                server: by.to_string(),
+                line: line.clone(),
+            });
         }
-        _ => None,
-    };
-    let mut lines: Vec<PrintedLine> =
-        records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
+        if lines.len() == MAX_PRINTED_LINES {
+            break;
+        }
+    }
     lines.reverse();
     lines
 }

@@ -23,7 +23,10 @@ pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
     let text = tracecheck::text::read(path).ok()?;
     let mut lines =
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.next()?.eq_ignore_ascii_case(HEADER).then(|| lines.map(str::to_owned).collect())
+    if !lines.next()?.eq_ignore_ascii_case(HEADER) {
+        return None;
+    }
+    Some(lines.map(str::to_owned).collect())
 }
 
 /// Builds the test program of lab 6.
@@ -51,35 +54,48 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
         CliError::failed(format!("cannot use {}: {error}", script.display()))
     };
     std::fs::write(script, text).map_err(file_error)?;
+
     let trace = script.with_extension("jsonl");
     let run = program.play(script, Some(&trace))?;
     if run.verdict != RunVerdict::Pass {
         println!("{}", run.report.unwrap_or_default().trim_end());
         return Ok(false);
     }
+
     let file = BufReader::new(std::fs::File::open(&trace).map_err(file_error)?);
     let (_, mut reader) =
         Reader::open(file).map_err(|error| CliError::failed(error.to_string()))?;
     let records: Vec<Record> =
         std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
-    let script_line = |record: &Record| match &record.event {
-        Event::Printed { by: Node::Run, line } => Some(line.clone()),
-        _ => None,
-    };
-    let is_step = |record: &Record| script_line(record).is_some_and(|line| line.starts_with("> "));
-    let last_step_records =
-        &records[records.iter().rposition(is_step).map_or(records.len(), |index| index + 1)..];
-    for line in &describe_step(&records, records.len() - last_step_records.len()) {
+    print_last_step(&records);
+    Ok(true)
+}
+
+/// Prints the effects of the last step, the state of each group, and the step's own output.
+fn print_last_step(records: &[Record]) {
+    // The test program prints each step, after `> `, before it plays it.
+    let echo = records
+        .iter()
+        .rposition(|record| script_output(record).is_some_and(|line| line.starts_with("> ")));
+    let start = echo.map_or(records.len(), |index| index + 1);
+
+    for line in describe_step(records, start) {
         println!("  {line}");
     }
     println!();
-    for (group, state) in &group_states(&records) {
+    for (group, state) in group_states(records) {
         println!("  {group}  {state}");
     }
-    for line in last_step_records.iter().filter_map(script_line) {
+    for line in records[start..].iter().filter_map(script_output) {
         println!("  {line}");
     }
-    Ok(true)
+}
+
+fn script_output(record: &Record) -> Option<&str> {
+    match &record.event {
+        Event::Printed { by: Node::Run, line } => Some(line),
+        _ => None,
+    }
 }
 
 /// Runs a session that begins with these steps, until the input ends.

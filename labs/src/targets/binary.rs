@@ -299,9 +299,10 @@ impl Binary {
         let mut child =
             command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
         let error_output = ErrorOutput::capture(&mut child);
+        let lines = read_lines(child.stdout.take());
+
         let mut has_ended = false;
         let mut last_run = None;
-        let lines = read_lines(child.stdout.take());
         loop {
             let line = match poll_interval {
                 None => lines.recv().map_err(|_| RecvTimeoutError::Disconnected),
@@ -313,6 +314,7 @@ impl Binary {
                 Err(RecvTimeoutError::Timeout) if on_result(None) => continue,
                 Err(RecvTimeoutError::Timeout) => return Ok(stop(child)),
             };
+
             let (printed, message) = split(&line);
             if !printed.is_empty() && poll_interval.is_none() {
                 eprintln!("{printed}");
@@ -328,6 +330,8 @@ impl Binary {
                 _ => {}
             }
         }
+
+        // A program that exits without its last message has crashed, whatever its status.
         let status = child.wait().map_err(|error| self.spawn_error(&error))?;
         if has_ended {
             return Ok(Termination::Finished);
@@ -426,7 +430,9 @@ impl Binary {
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         command.envs(self.variables.iter().map(|(variable, value)| (variable, value)));
         command.args(["--raftlab", subcommand]);
-        if let Some(socket) = self.cores_socket.as_ref().filter(|_| subcommand == "run") {
+        if subcommand == "run"
+            && let Some(socket) = &self.cores_socket
+        {
             command.arg("--cores").arg(socket);
         }
         command.stdin(Stdio::null()).stderr(Stdio::inherit());

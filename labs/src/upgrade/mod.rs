@@ -33,6 +33,7 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
             kit_record::PATH
         ))
     })?;
+
     let (_clone, directory) = fetch_starter(&arguments.starter)?;
     let new = files::read_published(&directory)?;
     let new = Starter::from_files(new)
@@ -45,26 +46,36 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
             arguments.starter
         ))
     })?;
+
     let plan = plan::plan(&current, &new, &arguments.take).map_err(CliError::usage)?;
     if plan.changes.is_empty() {
         print!("{}", text::describe_unchanged(&plan));
         return Ok(ExitCode::SUCCESS);
     }
+
     let git = Git::at(&root);
-    let cannot_upgrade = |error| CliError::usage(format!("cannot upgrade this tree: {error:#}"));
-    git.run(&["--version"]).map_err(cannot_upgrade)?;
-    if !git.has_commit().map_err(cannot_upgrade)? {
-        return Err(CliError::usage(
-            "this tree has no git commit to restore replaced files from. Run `git init`, `git add \
-             --all` and `git commit -m start` here first",
-        ));
-    }
+    require_commit(&git)?;
     let before = git.run(&["rev-parse", "--short", "HEAD"])?;
     reject_uncommitted(&git, &current.files, &plan)?;
     commit(&root, &git, &current.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"])?;
     print!("{}", text::describe_upgrade(&plan, &new.list, &before, &after));
     Ok(ExitCode::SUCCESS)
+}
+
+/// Checks that git works, and that the tree has a commit to go back to.
+fn require_commit(git: &Git) -> Result<(), CliError> {
+    let has_commit = git
+        .run(&["--version"])
+        .and_then(|_| git.has_commit())
+        .map_err(|error| CliError::usage(format!("cannot upgrade this tree: {error:#}")))?;
+    if has_commit {
+        return Ok(());
+    }
+    Err(CliError::usage(
+        "this tree has no git commit to restore replaced files from. Run `git init`, `git add \
+         --all` and `git commit -m start` here first",
+    ))
 }
 
 /// Returns the directory of the new starter. If it has to be cloned, the clone is deleted when the

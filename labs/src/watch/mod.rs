@@ -45,15 +45,10 @@ struct Watch {
 pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let course = Course::load(&workspace)?;
-    let filters = match &arguments.tests[..] {
-        [] => {
-            let part = course.current().or(course.parts.last());
-            let part = part.ok_or_else(|| {
-                CliError::usage("this course has no parts; specify a test to watch")
-            })?;
-            vec![part.lab.clone()]
-        }
-        tests => tests.to_vec(),
+    let filters = if arguments.tests.is_empty() {
+        vec![current_part(&course)?]
+    } else {
+        arguments.tests.clone()
     };
     run::check_labs(&workspace, &filters)?;
     println!(
@@ -61,6 +56,7 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
         filters.join(" and ")
     );
     println!("The first build may take a minute or two.");
+
     let sources = Sources::scan(&workspace.root);
     let results = previous_results(&course);
     let mut watch = Watch { workspace, filters, sources, results, last_report: None };
@@ -73,6 +69,14 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
         }
         let saved = list(watch.sources.settle().iter().map(String::as_str));
         println!("\n----\n{}", paragraph(&format!("Saved: {saved}"), "", ""));
+    }
+}
+
+/// Returns the part that the student is working on, or the last one if all are finished.
+fn current_part(course: &Course) -> Result<String, CliError> {
+    match course.current().or(course.parts.last()) {
+        Some(part) => Ok(part.lab.clone()),
+        None => Err(CliError::usage("this course has no parts; specify a test to watch")),
     }
 }
 
@@ -130,24 +134,27 @@ impl Watch {
             .map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() })
             .collect();
         eprintln!("Running {} {}.", rows.len(), if rows.len() == 1 { "test" } else { "tests" });
+
         let mut awaited = Awaited { row: 0, since: Some(Instant::now()) };
-        let termination =
-            selection.suite.binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
-                if let Some(line) = line
-                    && let Some(row) =
-                        rows.iter_mut().find(|row| row.scenario.name == line.scenario)
-                {
-                    row.runs.push(line);
-                }
-                if let Some(name) = awaited.slow_test(&rows) {
-                    eprintln!("  Waiting for {name}");
-                }
-                !self.sources.have_changed()
-            })?;
-        if let Termination::Crashed(message) = &termination {
-            println!("\n{}", paragraph(message, "", ""));
+        let binary = &selection.suite.binary;
+        let termination = binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
+            if let Some(line) = line
+                && let Some(row) = rows.iter_mut().find(|row| row.scenario.name == line.scenario)
+            {
+                row.runs.push(line);
+            }
+            if let Some(name) = awaited.slow_test(&rows) {
+                eprintln!("  Waiting for {name}");
+            }
+            !self.sources.have_changed()
+        })?;
+
+        match termination {
+            Termination::Stopped => return Ok(None),
+            Termination::Crashed(message) => println!("\n{}", paragraph(&message, "", "")),
+            Termination::Finished => {}
         }
-        Ok((termination != Termination::Stopped).then_some(rows))
+        Ok(Some(rows))
     }
 
     /// Prints what changed, how many tests pass, and one failure.

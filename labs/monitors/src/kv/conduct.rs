@@ -23,6 +23,10 @@ impl WaitingRequest {
     fn witness(&self) -> Witness {
         Witness { at: self.at, note: format!("{} arrives", self.op) }
     }
+
+    fn fail(&self, message: String, expected: &str) -> ScenarioResult {
+        Err(unmet(DESIGN_SOURCE, message, expected, vec![self.witness()]))
+    }
 }
 
 #[derive(Default)]
@@ -60,14 +64,18 @@ impl Conduct {
     pub fn observe(&mut self, record: &Record) -> ScenarioResult {
         let node = record.at.node;
         match record.event {
-            Event::Crash { server_id } => drop(self.queues.remove(&server_id)),
+            Event::Crash { server_id } => {
+                self.queues.remove(&server_id);
+            }
             Event::Resume { server_id } => {
                 self.queues.get_or_default(server_id).resumed_ns = record.t_ns
             }
             Event::Unavailable { server_id } => {
                 self.unavailable.insert((node, server_id), record.at);
             }
-            Event::Available { server_id } => drop(self.unavailable.remove(&(node, server_id))),
+            Event::Available { server_id } => {
+                self.unavailable.remove(&(node, server_id));
+            }
             Event::Executed { op, ref call, .. } if !call.is_get() => {
                 self.executed_at.get_or_insert_with(op, || record.at);
                 self.check_failure(op)?;
@@ -76,30 +84,26 @@ impl Conduct {
                 self.failed_at.insert(op, record.at);
                 self.check_failure(op)?;
             }
-            Event::KvslibStop { .. } => {
-                let keys = self
-                    .unavailable
-                    .iter()
-                    .map(|(key, _)| *key)
-                    .filter(|(client, _)| *client == node);
-                for key in Vec::from_iter(keys) {
-                    self.unavailable.remove(&key);
-                }
-            }
+            Event::KvslibStop { .. } => self.forget_client(node),
             _ => {}
         }
-        record.server().map_or(Ok(()), |server| {
-            self.queues.get_or_default(server).observe(server, record, self.limits)
-        })
+
+        let Some(server) = record.server() else { return Ok(()) };
+        self.queues.get_or_default(server).observe(server, record, self.limits)
+    }
+
+    fn forget_client(&mut self, client: Node) {
+        let keys = self.unavailable.iter().map(|(key, _)| *key);
+        let keys: Vec<(Node, Server)> = keys.filter(|(node, _)| *node == client).collect();
+        for key in keys {
+            self.unavailable.remove(&key);
+        }
     }
 
     /// Rule K6 finds the same, but only if a later get happens to see the write.
     fn check_failure(&self, op: Op) -> ScenarioResult {
-        let Some((failed, executed)) = self.failed_at.get(&op).zip(self.executed_at.get(&op))
-        else {
-            return Ok(());
-        };
-        let witness = |at: &Stamp, note: &str| Witness { at: *at, note: note.to_owned() };
+        let Some(&failed) = self.failed_at.get(&op) else { return Ok(()) };
+        let Some(&executed) = self.executed_at.get(&op) else { return Ok(()) };
         Err(unmet(
             DESIGN_SOURCE,
             format!(
@@ -108,7 +112,10 @@ impl Conduct {
             ),
             "If any attempt has been proposed, or has been sent without a refusal coming back, the \
              outcome is unknown: `taken` should be true, at the servers and at the client.",
-            vec![witness(failed, "reported as failed"), witness(executed, "executed")],
+            vec![
+                Witness { at: failed, note: "reported as failed".to_owned() },
+                Witness { at: executed, note: "executed".to_owned() },
+            ],
         ))
     }
 
@@ -127,92 +134,111 @@ impl Queue {
 
     fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
         let now = record.t_ns;
-        let limit = limits.waiting;
-        let max_wait = limits.no_quorum.as_nanos() as u64 + SECOND_NS;
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
             self.coordinator_ns = Some(now);
         }
-        let fail = |message: String, expected: &str, request: &WaitingRequest| {
-            Err(unmet(DESIGN_SOURCE, message, expected, vec![request.witness()]))
-        };
-        if let Some(oldest) = self
-            .client_requests()
-            .next()
-            .filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
-        {
-            let message = format!(
-                "{server} has kept {} waiting for more than {} ms.",
-                oldest.op,
-                max_wait / 1_000_000
-            );
-            let expected = format!(
-                "It should refuse a request when `limits.no_quorum` has passed, which is {:?}.",
-                limits.no_quorum
-            );
-            return fail(message, &expected, oldest);
-        }
-        if let Some(excess_request) =
-            self.client_requests().filter(|request| request.since_ns < now).nth(limit)
-        {
-            let message = format!(
-                "{server} keeps {} waiting, in addition to {limit} earlier requests.",
-                excess_request.op
-            );
-            let expected =
-                "It should refuse a request at once if `limits.waiting` others are waiting.";
-            return fail(message, expected, excess_request);
-        }
-        match &record.event {
+        self.check_waiting_time(server, now, limits.no_quorum)?;
+        self.check_length(server, now, limits.waiting)?;
+
+        match record.event {
             Event::KvRecv { kind: kind @ (KvKind::Request | KvKind::Forward), op, .. } => {
-                let is_forwarded = *kind == KvKind::Forward;
+                let is_forwarded = kind == KvKind::Forward;
                 self.waiting.push(WaitingRequest {
-                    op: *op,
+                    op,
                     is_forwarded,
                     at: record.at,
                     since_ns: now,
                 });
             }
             Event::KvSend { kind: kind @ (KvKind::Reply | KvKind::ForwardReply), op, .. } => {
-                let is_answered = |request: &WaitingRequest| {
-                    request.op == *op && request.is_forwarded == (*kind == KvKind::ForwardReply)
-                };
-                self.waiting
+                let is_forwarded = kind == KvKind::ForwardReply;
+                let answered = self
+                    .waiting
                     .iter()
-                    .position(is_answered)
-                    .map(|position| self.waiting.remove(position));
-            }
-            Event::KvSend { kind: KvKind::Forward, op, .. }
-                if self.client_requests().all(|request| request.op != *op) =>
-            {
-                if let Some(request) = self.waiting.iter().find(|request| request.op == *op) {
-                    let message = format!(
-                        "{server} forwarded {op}, which another server had forwarded to it."
-                    );
-                    let expected =
-                        "It should refuse the request. Otherwise requests can go in circles.";
-                    return fail(message, expected, request);
+                    .position(|request| request.op == op && request.is_forwarded == is_forwarded);
+                if let Some(position) = answered {
+                    self.waiting.remove(position);
                 }
             }
+            Event::KvSend { kind: KvKind::Forward, op, .. } => self.check_forward(server, op)?,
             Event::PutResult { op, outcome: KvOutcome::Failed {} }
             | Event::GetResult { op, outcome: KvOutcome::Failed {} } => {
-                let mut copies = self.waiting.iter().filter(|request| request.op == *op);
-                if let (Some(request), None) = (copies.next(), copies.next())
-                    && (request.is_forwarded, request.since_ns) == (false, now)
-                    && self.waiting.len() <= limit
-                    && self.coordinator_ns.is_some_and(|ns| now - ns < SECOND_NS)
-                {
-                    let other_count = self.waiting.len() - 1;
-                    let message = format!(
-                        "{server} refused {op} at once, although the number of other waiting \
-                         requests was only {other_count}."
-                    );
-                    let expected = "A request should wait for a coordinator, unless \
-                                    `limits.waiting` others are waiting.";
-                    return fail(message, expected, request);
-                }
+                self.check_refusal(server, op, now, limits.waiting)?;
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Checks that no client's request has waited much longer than `no_quorum`.
+    fn check_waiting_time(&self, server: Server, now: u64, no_quorum: Duration) -> ScenarioResult {
+        let Some(oldest) = self.client_requests().next() else { return Ok(()) };
+        let max_wait = no_quorum.as_nanos() as u64 + SECOND_NS;
+        // A paused server cannot answer, so the time starts again when it resumes.
+        if now - oldest.since_ns.max(self.resumed_ns) <= max_wait {
+            return Ok(());
+        }
+
+        let message = format!(
+            "{server} has kept {} waiting for more than {} ms.",
+            oldest.op,
+            max_wait / 1_000_000
+        );
+        let expected = format!(
+            "It should refuse a request when `limits.no_quorum` has passed, which is {no_quorum:?}."
+        );
+        oldest.fail(message, &expected)
+    }
+
+    /// Checks that at most `limit` clients' requests wait, apart from those that have just arrived.
+    fn check_length(&self, server: Server, now: u64, limit: usize) -> ScenarioResult {
+        let mut earlier = self.client_requests().filter(|request| request.since_ns < now);
+        let Some(excess) = earlier.nth(limit) else { return Ok(()) };
+        excess.fail(
+            format!(
+                "{server} keeps {} waiting, in addition to {limit} earlier requests.",
+                excess.op
+            ),
+            "It should refuse a request at once if `limits.waiting` others are waiting.",
+        )
+    }
+
+    /// Checks that the server forwards an operation only if it came directly from a client.
+    fn check_forward(&self, server: Server, op: Op) -> ScenarioResult {
+        if self.client_requests().any(|request| request.op == op) {
+            return Ok(());
+        }
+        let Some(request) = self.waiting.iter().find(|request| request.op == op) else {
+            return Ok(());
+        };
+        request.fail(
+            format!("{server} forwarded {op}, which another server had forwarded to it."),
+            "It should refuse the request. Otherwise requests can go in circles.",
+        )
+    }
+
+    /// Checks that the server does not refuse a client's request at once without a reason.
+    fn check_refusal(&self, server: Server, op: Op, now: u64, limit: usize) -> ScenarioResult {
+        // With several copies of the request, the trace does not show which one was refused.
+        let mut copies = self.waiting.iter().filter(|request| request.op == op);
+        let (Some(request), None) = (copies.next(), copies.next()) else { return Ok(()) };
+        if request.is_forwarded || request.since_ns != now {
+            return Ok(());
+        }
+
+        let is_full = self.waiting.len() > limit;
+        let had_coordinator = self.coordinator_ns.is_some_and(|ns| now - ns < SECOND_NS);
+        if is_full || !had_coordinator {
+            return Ok(());
+        }
+
+        let other_count = self.waiting.len() - 1;
+        let message = format!(
+            "{server} refused {op} at once, although the number of other waiting requests was only \
+             {other_count}."
+        );
+        let expected =
+            "A request should wait for a coordinator, unless `limits.waiting` others are waiting.";
+        request.fail(message, expected)
     }
 }

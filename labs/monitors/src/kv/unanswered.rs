@@ -54,8 +54,8 @@ impl Unanswered {
                 }
             }
             Event::GetResult { op, outcome } | Event::PutResult { op, outcome } => {
-                if let (Some(pending), KvOutcome::Failed {} | KvOutcome::Unknown {}) =
-                    (self.pending.get_mut(op), outcome)
+                if matches!(outcome, KvOutcome::Failed {} | KvOutcome::Unknown {})
+                    && let Some(pending) = self.pending.get_mut(op)
                 {
                     let refusals = pending.refusals.get_or_default(server);
                     *refusals = (refusals.0 + 1, Some(record.at));
@@ -79,11 +79,10 @@ impl Unanswered {
     /// Describes the failure if all waiting clients have received a response, but neither return it
     /// nor retry.
     pub fn ignored_response(&self) -> Option<Expectation> {
-        let (op, pending) = self
-            .pending
-            .iter()
-            .next()
-            .filter(|_| self.pending.values().all(|pending| pending.response.is_some()))?;
+        if self.pending.values().any(|pending| pending.response.is_none()) {
+            return None;
+        }
+        let (op, pending) = self.pending.iter().next()?;
         Some(unmet(
             "the course's design",
             format!(
@@ -100,17 +99,18 @@ impl Unanswered {
         if let Some(failure) = self.repeated_refusals(within_ms) {
             return Some(failure);
         }
-        let as_unanswered = |(op, pending): &(Op, PendingOp)| {
-            Some((*op, *pending.pending_servers.last()?, pending.executed.clone()))
-        };
-        let (op, (server, at), executed) = self.pending.iter().find_map(as_unanswered)?;
+
+        let (op, pending) =
+            self.pending.iter().find(|(_, pending)| !pending.pending_servers.is_empty())?;
+        let (server, at) = *pending.pending_servers.last()?;
+
         let count = self.pending.iter().len();
         let suffix = if count > 1 {
             format!(" Other operations without a response: {}.", count - 1)
         } else {
             String::new()
         };
-        let (progress, expected_action) = match executed.get(&server) {
+        let (progress, expected_action) = match pending.executed.get(&server) {
             Some(index) => {
                 (format!("executed {op} as entry {index}"), "responded after executing it")
             }
@@ -137,7 +137,9 @@ impl Unanswered {
             pending.refusals.iter().map(move |(server, (count, at))| (*count, *op, *server, *at))
         });
         let (count, op, server, at) = refusals.max_by_key(|(count, ..)| *count)?;
-        (count > 1).then_some(())?;
+        if count <= 1 {
+            return None;
+        }
         Some(unmet(
             "the course's design",
             format!(

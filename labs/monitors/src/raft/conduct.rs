@@ -35,6 +35,10 @@ impl TimedStamp {
     fn ms_since(self, earlier: TimedStamp) -> u64 {
         (self.t_ns - earlier.t_ns) / NANOSECONDS_PER_MS
     }
+
+    fn fail(self, source: &str, message: String, expected: &str, note: &str) -> ScenarioResult {
+        Err(unmet(source, message, expected, vec![self.witness(note)]))
+    }
 }
 
 /// What is known about a server since it last started or resumed.
@@ -74,30 +78,24 @@ impl Conduct {
         }
         let Some(server) = record.server() else { return Ok(()) };
         let now = TimedStamp { at: record.at, t_ns: record.t_ns };
+
         if let Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } = record.event {
-            return self
-                .servers
-                .get_mut(&server)
-                .map_or(Ok(()), |server_state| server_state.count_vote_request(server, now));
+            let Some(server_state) = self.servers.get_mut(&server) else { return Ok(()) };
+            return server_state.count_vote_request(server, now);
         }
+
+        // The other checks compare the server's state before and after the record.
         let Some(state) = record.state else { return Ok(()) };
-        let initial_state = || ServerState {
-            state,
-            required_reset: None,
-            allowed_reset: now,
-            replies: SortedMap::default(),
-            probes: SortedMap::default(),
-            vote_requests: 0,
-        };
-        let server_state = self.servers.get_or_insert_with(server, initial_state);
+        let server_state = self.servers.get_or_insert_with(server, || ServerState::new(state, now));
         let before = std::mem::replace(&mut server_state.state, state);
         if let Some(voters) = self.voters {
             server_state.check_silence(server, before.role, now, voters)?;
         }
-        if (before.term, before.role) != (state.term, state.role) {
+        if before.term != state.term || before.role != state.role {
             server_state.allowed_reset = now;
             server_state.probes = SortedMap::default();
         }
+
         match record.event {
             Event::CoordFail { .. } | Event::Proposal { .. } => server_state.vote_requests = 0,
             Event::AppendEntry { to, prev_index: index @ 1.., .. } => {
@@ -110,12 +108,7 @@ impl Conduct {
                 let message =
                     format!("{server} is the leader, but granted {candidate} a pre-vote.");
                 let expected = "It should refuse, because the leader is alive.";
-                return Err(unmet(
-                    "thesis §9.6",
-                    message,
-                    expected,
-                    vec![now.witness("the pre-vote")],
-                ));
+                return now.fail("thesis §9.6", message, expected, "the pre-vote");
             }
             Event::PreVoteRequest { .. } => {
                 let timeout = now.t_ns - server_state.allowed_reset.t_ns;
@@ -151,6 +144,17 @@ impl Conduct {
 }
 
 impl ServerState {
+    fn new(state: State, now: TimedStamp) -> ServerState {
+        ServerState {
+            state,
+            required_reset: None,
+            allowed_reset: now,
+            replies: SortedMap::default(),
+            probes: SortedMap::default(),
+            vote_requests: 0,
+        }
+    }
+
     /// Checks that a leader does not search for the end of a follower's log one entry at a time.
     fn check_probe(
         &mut self,
@@ -160,7 +164,11 @@ impl ServerState {
         now: TimedStamp,
     ) -> ScenarioResult {
         let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
-        *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
+        if index > *last {
+            *steps = 0;
+        } else if index < *last {
+            *steps += 1;
+        }
         *last = index;
         if *steps <= MAX_STEPS_BACK {
             return Ok(());
@@ -188,9 +196,8 @@ impl ServerState {
         let Event::Recv { kind, from, term, says: payload, .. } = *event else { return Ok(()) };
         let state = self.state;
         let has_vote_changed = (before.term, before.voted_for) != (state.term, state.voted_for);
-        let fail = |source, message: String, expected: &str| {
-            Err(unmet(source, message, expected, vec![now.witness("the message")]))
-        };
+        let has_voted_for_sender = kind == Kind::VoteRequest && state.voted_for == Some(from);
+
         match kind {
             Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
                 self.required_reset = Some((now, "it heard from its leader"));
@@ -202,7 +209,7 @@ impl ServerState {
                         kind.phrase()
                     );
                     let expected = "It should become a follower, and remember who the leader is.";
-                    return fail("§5.2", message, expected);
+                    return now.fail("§5.2", message, expected, "the message");
                 }
             }
             Kind::PreVoteRequest if has_vote_changed => {
@@ -210,7 +217,7 @@ impl ServerState {
                     "A pre-vote request from {from} changed the term or the vote of {server}."
                 );
                 let expected = "It should answer a pre-vote request without changing its state.";
-                return fail("thesis §9.6", message, expected);
+                return now.fail("thesis §9.6", message, expected, "the message");
             }
             Kind::PreVoteReply if payload == Some(Says::Granted(false)) && term > state.term => {
                 let message = format!(
@@ -219,17 +226,19 @@ impl ServerState {
                 );
                 let expected =
                     "It should adopt the higher term. Otherwise it asks for an old term forever.";
-                return fail("§5.1", message, expected);
+                return now.fail("§5.1", message, expected, "the message");
             }
-            Kind::AppendReply | Kind::InstallReply => drop(self.replies.insert(from, now)),
-            Kind::VoteRequest if state.voted_for == Some(from) && has_vote_changed => {
+            Kind::AppendReply | Kind::InstallReply => {
+                self.replies.insert(from, now);
+            }
+            Kind::VoteRequest if has_voted_for_sender && has_vote_changed => {
                 self.required_reset = Some((now, "it granted its vote"));
             }
             _ => {}
         }
-        if kind == Kind::VoteRequest && state.voted_for == Some(from)
-            || payload == Some(Says::Successor)
-        {
+
+        // Granting the same vote again may restart the timer, but does not have to.
+        if has_voted_for_sender || payload == Some(Says::Successor) {
             self.allowed_reset = now;
         }
         Ok(())
@@ -282,6 +291,7 @@ impl ServerState {
         if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {
             return Ok(());
         }
+
         if role != Role::Leader {
             return Err(unmet(
                 "§5.2",
@@ -298,6 +308,8 @@ impl ServerState {
                 ],
             ));
         }
+
+        // The leader itself is part of the quorum.
         let recent_replies =
             self.replies.iter().filter(|(_, reply)| now.ms_since(*reply) <= MAX_SILENCE_MS).count();
         if 2 * (recent_replies + 1) > voters {

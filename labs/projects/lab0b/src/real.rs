@@ -116,6 +116,8 @@ impl Directory {
         if let Some(name) = request.invalid_name() {
             bail!("invalid file name {name:?}. Use letters, digits, `-`, `_` and `.`");
         }
+
+        // Requests that only read return at once. The others share the handling of errors below.
         let result = match request {
             Request::Shape => {
                 let inputs = self.list("inputs")?.len();
@@ -138,6 +140,7 @@ impl Directory {
             }
             Request::Returned => Ok(()),
         };
+
         match result {
             Ok(()) => Ok(Response::Done),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Response::NotFound),

@@ -19,24 +19,26 @@ static MODELS: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABIL
 pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) {
     let histories = &additions.histories;
     let trace = Trace::new(&run.records, &run.header.servers);
-    let blame = |culprit: &str, panic: String| {
-        Err(Violation::undecided(format!("your {culprit} panicked: {panic}")))
-    };
+
     for rule in rules {
-        let (info, verdict) = catch_panic(|| rule.verdict(&trace))
-            .unwrap_or_else(|panic| (&rule.info, trace.verdict(&rule.info, blame("rule", panic))));
+        let (info, verdict) = match catch_panic(|| rule.verdict(&trace)) {
+            Ok(judged) => judged,
+            Err(panic) => (&rule.info, trace.verdict(&rule.info, Err(panicked("rule", &panic)))),
+        };
         run.verdicts.push(info, verdict);
     }
+
     for judge in histories.borrow().iter() {
         let result = match catch_panic(judge) {
             Ok(Ok(0)) => Err(Violation::undecided(
                 "no operation in the history returned a result.".to_owned(),
             )),
             Ok(result) => result,
-            Err(panic) => blame("model", panic),
+            Err(panic) => Err(panicked("model", &panic)),
         };
         run.verdicts.push(&LINEARIZABILITY, trace.verdict(&LINEARIZABILITY, result));
     }
+
     if let Some((requirement, violation)) = additions.failure.take() {
         run.verdicts.push(requirement, trace.verdict(requirement, Err(violation)));
     }
@@ -46,10 +48,15 @@ pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) 
         );
         run.verdicts.push(&LINEARIZABILITY, Verdict::Unknown(reason));
     }
+
     if !histories.borrow().is_empty() {
         declare_linearizability(run, rules);
     }
     stop_at_first_violation(run, rules);
+}
+
+fn panicked(culprit: &str, panic: &str) -> Violation {
+    Violation::undecided(format!("your {culprit} panicked: {panic}"))
 }
 
 /// Adds the models to the trace's rules, so that other programs do not pass it without them.
@@ -63,28 +70,30 @@ fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
 
 /// What follows a violation is often only its consequence, including a timeout or a panic.
 fn stop_at_first_violation(run: &mut Run, rules: &[Rule]) {
-    // A violation that only the complete run shows, such as a missing event, needs all records.
-    let end = |violation: &tracecheck::Violation| {
-        let last = violation
-            .witnesses
-            .last()
-            .and_then(|last| run.records.iter().position(|record| record.at == last.at));
-        let rule = rules.iter().find(|rule| rule.info == *violation.rule);
-        let is_shown = |last: &usize| {
-            let trace = Trace::new(&run.records[..=*last], &run.header.servers);
-            let is_violated =
-                |rule: &Rule| rule.judge(&trace).is_err_and(|error| !error.is_undecided);
-            rule.is_none_or(|rule| catch_panic(|| is_violated(rule)) == Ok(true))
-        };
-        last.filter(is_shown).map_or(run.records.len(), |last| last + 1)
-    };
     let first = run
         .verdicts
         .failed()
-        .map(|violation| (end(violation), violation))
+        .map(|violation| (records_needed(run, rules, violation), violation))
         .min_by_key(|(end, _)| *end);
     let Some((end, violation)) = first else { return };
     run.ending = Ending::Violation(violation.clone());
     run.records.truncate(end);
     run.virtual_ns = run.records.last().map_or(0, |record| record.t_ns);
+}
+
+/// Returns the number of records that show a violation: usually those up to its last witness.
+fn records_needed(run: &Run, rules: &[Rule], violation: &tracecheck::Violation) -> usize {
+    let all = run.records.len();
+    let Some(witness) = violation.witnesses.last() else { return all };
+    let Some(last) = run.records.iter().position(|record| record.at == witness.at) else {
+        return all;
+    };
+    let Some(rule) = rules.iter().find(|rule| rule.info == *violation.rule) else {
+        return last + 1;
+    };
+
+    // A violation that only the complete run shows, such as a missing event, needs all records.
+    let trace = Trace::new(&run.records[..=last], &run.header.servers);
+    let is_violated = catch_panic(|| rule.judge(&trace).is_err_and(|error| !error.is_undecided));
+    if is_violated == Ok(true) { last + 1 } else { all }
 }

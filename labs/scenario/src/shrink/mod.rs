@@ -75,6 +75,7 @@ pub(crate) fn shrink(
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
         bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
     };
+
     let is_plan_independent = matches!(
         kind,
         CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock
@@ -101,9 +102,11 @@ pub(crate) fn shrink(
              seeds after {seed} passes."
         ));
     }
+
     let Search { plan, best, runs, .. } = search;
     thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed))
         .context("the shrunk run is not reproducible")?;
+
     let mut faults = best.fault_log.faults.clone();
     faults.extend(best.fault_log.losses.iter().map(Loss::as_fault));
     faults.sort_by_key(|fault| fault.t_ns);
@@ -136,6 +139,7 @@ fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
         (RunVerdict::Fail | RunVerdict::NotJudged, Some(cause)) => cause,
         _ => bail!("nothing to shrink: {name} passes with seed {seed}"),
     };
+
     match cause.kind {
         CauseKind::NotImplemented => {
             bail!("cannot shrink {name}: a function is not implemented yet: {}", cause.sentence)
@@ -291,16 +295,21 @@ impl Search<'_> {
         if let Some(cached) = self.cache.get(plan) {
             return cached.clone();
         }
+
         let attempt = self.run(self.seed, plan)?;
         let is_same_failure =
             attempt.key == self.best.key && attempt.events <= self.original_events;
-        let accepted = is_same_failure
-            && self.controls.clone().into_iter().all(|control| {
-                self.run(control, plan).is_some_and(|attempt| attempt.key.is_none())
-            });
-        let result = Some(attempt).filter(|_| accepted);
+        let is_accepted = is_same_failure && self.controls_pass(plan);
+        let result = is_accepted.then_some(attempt);
         self.cache.insert(plan.clone(), result.clone());
         result
+    }
+
+    fn controls_pass(&mut self, plan: &Plan) -> bool {
+        let controls = self.controls.clone();
+        controls
+            .into_iter()
+            .all(|seed| self.run(seed, plan).is_some_and(|attempt| attempt.key.is_none()))
     }
 
     fn run(&mut self, seed: u64, plan: &Plan) -> Option<Attempt> {
