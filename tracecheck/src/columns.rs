@@ -143,18 +143,14 @@ impl<'a> Table<'a> {
     /// Like [`Table::row`], for a record that may overwrite log entries.
     pub fn row_with(&self, record: &Record, overwrite: Option<Overwrite>, out: &mut String) {
         let note = self.options.notes.get(&record.at);
-        let marker = if note.is_some() { '>' } else { ' ' };
-        let time = if self.margin == Margin::Lines {
-            (record.t_ns / NS_PER_LINE).to_string()
-        } else {
-            format_seconds(record.t_ns)
-        };
-        let time = format!("{marker}{time:>w$} ", w = MARGIN - 2);
-        let total_width = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
+        let margin = self.margin_of(record, note.is_some());
         let mut text = match overwrite {
             Some(overwrite) => overwrite.phrase(record),
             None => phrase_within(record, self.cell),
         };
+
+        // A record without a column gets the full width.
+        let total_width = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
         let (column, width) = match placement(record) {
             Placement::Row => (None, total_width),
             Placement::Column(node) => match self.nodes.iter().position(|other| *other == node) {
@@ -166,15 +162,28 @@ impl<'a> Table<'a> {
                 None => return,
             },
         };
-        let indent = MARGIN + column.map_or(0, |column| column * (self.cell + 1));
-        for (index, part) in wrap(&text, width).iter().enumerate() {
-            let before = if index == 0 { &time } else { "" };
-            let part = column.map_or_else(|| part.clone(), |column| self.paint(column, part));
+
+        let indent = MARGIN + column.unwrap_or(0) * (self.cell + 1);
+        for (index, mut part) in wrap(&text, width).into_iter().enumerate() {
+            if let Some(column) = column {
+                part = self.paint(column, &part);
+            }
+            let before = if index == 0 { &margin } else { "" };
             push_line(out, &format!("{before:<indent$}{part}"));
         }
         if let Some(note) = note {
             self.note(indent, note, out);
         }
+    }
+
+    /// Returns the start of a record's row: the marker, and the time or the line.
+    fn margin_of(&self, record: &Record, is_marked: bool) -> String {
+        let marker = if is_marked { '>' } else { ' ' };
+        let time = match self.margin {
+            Margin::Seconds => format_seconds(record.t_ns),
+            Margin::Lines => (record.t_ns / NS_PER_LINE).to_string(),
+        };
+        format!("{marker}{time:>w$} ", w = MARGIN - 2)
     }
 
     /// Writes a note below its cell, using the space to the right of it.
@@ -209,7 +218,8 @@ impl<'a> Table<'a> {
 
 /// Formats a time in seconds, with as many decimal places as fit in seven characters.
 pub(crate) fn format_seconds(t_ns: u64) -> String {
-    let (seconds, rest) = (t_ns / 1_000_000_000, t_ns % 1_000_000_000);
+    let seconds = t_ns / 1_000_000_000;
+    let rest = t_ns % 1_000_000_000;
     if seconds < 1_000 {
         format!("{seconds}.{:04}", rest / 100_000)
     } else {

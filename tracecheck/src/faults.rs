@@ -34,15 +34,20 @@ struct Fault {
 /// Servers that the witnesses had heard from come first. Returns `None` if there were no faults, or
 /// the run is not a project's.
 pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<String> {
-    records.iter().find(|record| matches!(record.event, Event::NodeStart {}))?;
+    if !records.iter().any(|record| matches!(record.event, Event::NodeStart {})) {
+        return None;
+    }
     let mut order = Order::new();
     let mut times = Vec::new();
     for record in records {
         order.admit(record.at, record.cause);
-        times.extend(witnesses.iter().find(|witness| witness.at == record.at).map(|_| record.t_ns));
+        if witnesses.iter().any(|witness| witness.at == record.at) {
+            times.push(record.t_ns);
+        }
     }
     let end = records.last()?.t_ns;
-    let (first, last) = (*times.first().unwrap_or(&end), *times.last().unwrap_or(&end));
+    let first = times.first().copied().unwrap_or(end);
+    let last = times.last().copied().unwrap_or(end);
     let is_known =
         |server: Server| witnesses.iter().any(|witness| order.seen(witness.at, server.into()) > 0);
 
@@ -69,64 +74,106 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
         let others = pluralize((total - faults.len()) as u64, "more fault");
         sentences.push(format!("The trace has {others}."));
     }
-    (total > 0).then(|| sentences.join(" "))
+    if total == 0 { None } else { Some(sentences.join(" ")) }
 }
 
 fn collect(records: &[Record]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
-    for Record { at, t_ns, event, .. } in records {
-        let (kind, link, begins) = match (event, at.node) {
-            (&Event::Crash { server_id: id }, _) => (Kind::Crash, (id, id), true),
-            (Event::NodeStart {}, Node::Server(id)) if at.inc > 1 => (Kind::Crash, (id, id), false),
-            (&Event::Pause { server_id: id }, _) => (Kind::Pause, (id, id), true),
-            (&Event::Resume { server_id: id }, _) => (Kind::Pause, (id, id), false),
-            (&Event::Cut { from, to }, _) => (Kind::Partition, (from, to), true),
-            (&Event::Heal { from, to }, _) => (Kind::Partition, (from, to), false),
-            (Event::Logged { .. }, _) => {
-                let Some(KitEvent::Gone { server: id }) = KitEvent::decode(event) else { continue };
-                (Kind::Gone, (id, id), false)
+    for &Record { at, t_ns, ref event, .. } in records {
+        match (event, at.node) {
+            (&Event::Crash { server_id }, _) => {
+                faults.push(Fault::of_server(Kind::Crash, server_id, t_ns))
             }
-            _ => continue,
-        };
-        let new = |kind, end_ns| Fault { kind, links: vec![link], start_ns: *t_ns, end_ns };
-        let ended = if kind == Kind::Gone { Kind::Crash } else { kind };
-        let is_related = |fault: &&mut Fault| match begins {
-            true => kind == Kind::Partition && fault.kind == kind && fault.start_ns == *t_ns,
-            false => fault.kind == ended && fault.links.contains(&link),
-        };
-        match faults.iter_mut().rev().find(is_related) {
-            Some(fault) if begins => fault.links.push(link),
-            Some(fault) if kind == Kind::Gone => fault.kind = kind,
-            Some(fault) => fault.end_ns = Some(*t_ns),
-            None if begins || kind == Kind::Gone => faults.push(new(kind, None)),
-            None if kind == Kind::Crash => faults.push(new(Kind::Restart, Some(*t_ns))),
-            None => {}
+            (&Event::Pause { server_id }, _) => {
+                faults.push(Fault::of_server(Kind::Pause, server_id, t_ns))
+            }
+            (&Event::Cut { from, to }, _) => add_cut(&mut faults, (from, to), t_ns),
+            (Event::NodeStart {}, Node::Server(server)) if at.inc > 1 => {
+                match latest(&mut faults, Kind::Crash, (server, server)) {
+                    Some(crash) => crash.end_ns = Some(t_ns),
+                    None => {
+                        let restart = Fault::of_server(Kind::Restart, server, t_ns);
+                        faults.push(Fault { end_ns: Some(t_ns), ..restart });
+                    }
+                }
+            }
+            (&Event::Resume { server_id }, _) => {
+                if let Some(pause) = latest(&mut faults, Kind::Pause, (server_id, server_id)) {
+                    pause.end_ns = Some(t_ns);
+                }
+            }
+            (&Event::Heal { from, to }, _) => {
+                if let Some(partition) = latest(&mut faults, Kind::Partition, (from, to)) {
+                    partition.end_ns = Some(t_ns);
+                }
+            }
+            (Event::Logged { .. }, _) => {
+                let Some(KitEvent::Gone { server }) = KitEvent::decode(event) else { continue };
+                match latest(&mut faults, Kind::Crash, (server, server)) {
+                    Some(crash) => crash.kind = Kind::Gone,
+                    None => faults.push(Fault::of_server(Kind::Gone, server, t_ns)),
+                }
+            }
+            _ => {}
         }
     }
     faults
 }
 
+/// Links that are cut at the same instant form one partition.
+fn add_cut(faults: &mut Vec<Fault>, link: (Server, Server), t_ns: u64) {
+    let kind = Kind::Partition;
+    match faults.iter_mut().rfind(|fault| fault.kind == kind && fault.start_ns == t_ns) {
+        Some(partition) => partition.links.push(link),
+        None => faults.push(Fault { kind, links: vec![link], start_ns: t_ns, end_ns: None }),
+    }
+}
+
+/// Returns the latest fault of this kind that involves the link.
+fn latest(faults: &mut [Fault], kind: Kind, link: (Server, Server)) -> Option<&mut Fault> {
+    faults.iter_mut().rfind(|fault| fault.kind == kind && fault.links.contains(&link))
+}
+
 impl Fault {
+    fn of_server(kind: Kind, server: Server, start_ns: u64) -> Fault {
+        Fault { kind, links: vec![(server, server)], start_ns, end_ns: None }
+    }
+
     fn describe(&self) -> String {
         let server = self.links[0].0;
         let start = format_seconds(self.start_ns);
-        let until = |words: &str| {
-            self.end_ns
-                .map_or_else(String::new, |end| format!(" {words} {} s", format_seconds(end)))
-        };
         match self.kind {
             Kind::Gone => format!("{server} crashed at {start} s and is gone for good."),
-            Kind::Crash => format!("{server} crashed at {start} s{}.", until("and restarted at")),
+            Kind::Crash => {
+                format!("{server} crashed at {start} s{}.", self.until("and restarted at"))
+            }
             Kind::Restart => format!("{server} restarted at {start} s."),
-            Kind::Pause => format!("{server} was paused from {start} s{}.", until("to")),
+            Kind::Pause => format!("{server} was paused from {start} s{}.", self.until("to")),
             Kind::Partition => {
-                let link = |&(from, to): &(Server, Server)| match self.links.contains(&(to, from)) {
-                    true => (from < to).then(|| format!("{from}↔{to}")),
-                    false => Some(format!("{from}→{to}")),
-                };
-                let links: Vec<String> = self.links.iter().filter_map(link).collect();
-                format!("A partition cut {} from {start} s{}.", join_and(&links), until("to"))
+                let links = join_and(&self.link_names());
+                format!("A partition cut {links} from {start} s{}.", self.until("to"))
             }
         }
+    }
+
+    /// Returns the time of the end after these words; nothing if the fault never ended.
+    fn until(&self, words: &str) -> String {
+        match self.end_ns {
+            Some(end) => format!(" {words} {} s", format_seconds(end)),
+            None => String::new(),
+        }
+    }
+
+    /// Names the links. One that was cut in both directions appears once.
+    fn link_names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for &(from, to) in &self.links {
+            if !self.links.contains(&(to, from)) {
+                names.push(format!("{from}→{to}"));
+            } else if from < to {
+                names.push(format!("{from}↔{to}"));
+            }
+        }
+        names
     }
 }

@@ -11,43 +11,46 @@ use tracecheck_schema::{EntryId, Event, KitEvent};
 pub(crate) fn describe(event: &Event, subjects: &Subjects) -> Vec<(String, String)> {
     let mut texts = Vec::new();
     for (name, value) in body(event) {
-        let text = match (event, name.as_str()) {
-            (_, "op") => op_of(event).or(subjects.ops(event).pop()).map(|op| op.to_string()),
-            (_, "operation") => value.as_u64().map(|digest| name_entry(digest, subjects)),
-            (_, "digest") => value.as_u64().map(shorten_digest),
-            (Event::Invoke { call, .. } | Event::Executed { call, .. }, "call") => {
-                Some(call.to_string())
-            }
-            (
-                Event::Return { outcome, .. }
-                | Event::PutResult { outcome, .. }
-                | Event::GetResult { outcome, .. }
-                | Event::Executed { outcome, .. },
-                "outcome",
-            ) => Some(outcome.to_string()),
-            (
-                Event::AppendEntry { entries, .. }
-                | Event::LogWrite { entries, .. }
-                | Event::Restored { entries, .. },
-                "entries",
-            ) if !entries.is_empty() => Some(list_entries(entries, subjects)),
-            (Event::RunFailed { why }, _) => Some(why.sentence.clone()),
-            (Event::ShardState { holding, .. }, "holding") => Some(holding.to_string()),
-            (
-                Event::ShardsSaved { shards, .. } | Event::ShardsRestored { shards, .. },
-                "shards",
-            ) => Some(crate::phrase::format_shards(shards)),
-            (Event::Logged { span, .. }, "span")
-            | (Event::SpanStart { parent: span, .. }, "parent") => {
-                span.map(|span| span.to_string())
-            }
-            (Event::SpanEnd { span, .. }, "span") => Some(span.to_string()),
-            (_, "fields") => describe_kit_fields(event, subjects),
-            _ => None,
-        };
-        texts.push((name, escape_control(&text.unwrap_or_else(|| format_value(&value)))));
+        let text =
+            describe_field(event, &name, &value, subjects).unwrap_or_else(|| format_value(&value));
+        texts.push((name, escape_control(&text)));
     }
     texts
+}
+
+/// Describes a field whose raw value would mean little to a reader.
+fn describe_field(event: &Event, name: &str, value: &Value, subjects: &Subjects) -> Option<String> {
+    match (event, name) {
+        (_, "op") => op_of(event).or(subjects.ops(event).pop()).map(|op| op.to_string()),
+        (_, "operation") => value.as_u64().map(|digest| name_entry(digest, subjects)),
+        (_, "digest") => value.as_u64().map(shorten_digest),
+        (Event::Invoke { call, .. } | Event::Executed { call, .. }, "call") => {
+            Some(call.to_string())
+        }
+        (
+            Event::Return { outcome, .. }
+            | Event::PutResult { outcome, .. }
+            | Event::GetResult { outcome, .. }
+            | Event::Executed { outcome, .. },
+            "outcome",
+        ) => Some(outcome.to_string()),
+        (
+            Event::AppendEntry { entries, .. }
+            | Event::LogWrite { entries, .. }
+            | Event::Restored { entries, .. },
+            "entries",
+        ) if !entries.is_empty() => Some(list_entries(entries, subjects)),
+        (Event::RunFailed { why }, _) => Some(why.sentence.clone()),
+        (Event::ShardState { holding, .. }, "holding") => Some(holding.to_string()),
+        (Event::ShardsSaved { shards, .. } | Event::ShardsRestored { shards, .. }, "shards") => {
+            Some(crate::phrase::format_shards(shards))
+        }
+        (Event::Logged { span, .. }, "span")
+        | (Event::SpanStart { parent: span, .. }, "parent") => span.map(|span| span.to_string()),
+        (Event::SpanEnd { span, .. }, "span") => Some(span.to_string()),
+        (_, "fields") => describe_kit_fields(event, subjects),
+        _ => None,
+    }
 }
 
 /// Replaces the fields of the kit's events that contain digests or encoded bytes.

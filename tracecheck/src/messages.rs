@@ -7,14 +7,17 @@ use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Stamp, Term};
 /// Returns the index of each record's cause, if it is among these records.
 pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
     let mut indexes: FxHashMap<Stamp, usize> = FxHashMap::default();
-    let cause = |(index, record): (usize, &Record)| {
+    let mut causes = Vec::with_capacity(records.len());
+    for (index, record) in records.iter().enumerate() {
         indexes.insert(record.at, index);
-        // The cause of a server's answer only marks the time of the request.
-        let is_marker = |cause: &Stamp| record.state.is_some() && cause.node == record.at.node;
-        let cause = record.cause.filter(|cause| !is_marker(cause));
-        cause.and_then(|cause| indexes.get(&cause)).copied().filter(|cause| *cause < index)
-    };
-    records.iter().enumerate().map(cause).collect()
+        causes.push(match record.cause {
+            // The cause of a server's answer only marks the time of the request.
+            Some(cause) if record.state.is_some() && cause.node == record.at.node => None,
+            Some(cause) => indexes.get(&cause).copied().filter(|cause| *cause < index),
+            None => None,
+        });
+    }
+    causes
 }
 
 /// A message that never arrived.
@@ -54,12 +57,9 @@ pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
             Event::KvSend { to, .. } => (to, MessageKind::Service),
             Event::RpcLost { to, .. } => {
                 // The other copy of a repeated request may have arrived.
-                entries.extend(causes[index].map(|sent| LostMessage {
-                    sent,
-                    lost: Some(index),
-                    to,
-                    is_certain: true,
-                }));
+                if let Some(sent) = causes[index] {
+                    entries.push(LostMessage { sent, lost: Some(index), to, is_certain: true });
+                }
                 continue;
             }
             Event::Lost { kind, from, to, .. } => {
@@ -132,7 +132,26 @@ impl Heartbeats {
         if self.handled.get(&node).is_some_and(|(_, _, time)| *time != record.t_ns) {
             self.handled.remove(&node);
         }
-        let is_heartbeat = match &record.event {
+
+        marks[index] = self.is_heartbeat(index, record, cause, marks);
+        if !marks[index]
+            && let Some((sent, received, _)) = self.handled.remove(&node)
+        {
+            marks[sent] = false;
+            marks[received] = false;
+        }
+    }
+
+    /// Returns whether a record looks like part of a heartbeat, and remembers it for later ones.
+    fn is_heartbeat(
+        &mut self,
+        index: usize,
+        record: &Record,
+        cause: Option<usize>,
+        marks: &[bool],
+    ) -> bool {
+        let node = record.at.node;
+        match &record.event {
             Event::AppendEntry { to, entries, .. } => {
                 self.unsent.entry((node, *to)).or_default().push_back(entries.is_empty());
                 entries.is_empty()
@@ -157,10 +176,6 @@ impl Heartbeats {
                 sent.is_some()
             }
             _ => false,
-        };
-        marks[index] = is_heartbeat;
-        if !is_heartbeat && let Some((sent, received, _)) = self.handled.remove(&node) {
-            (marks[sent], marks[received]) = (false, false);
         }
     }
 }

@@ -138,9 +138,12 @@ impl Stats {
             Event::CoordElected { server_id, term } => {
                 self.highest_term = self.highest_term.max(term);
                 self.end_reign(server_id, record.t_ns);
-                let from_ns = record.t_ns;
-                let until_ns = None;
-                self.leaders.push(Reign { server: server_id, term, from_ns, until_ns });
+                self.leaders.push(Reign {
+                    server: server_id,
+                    term,
+                    from_ns: record.t_ns,
+                    until_ns: None,
+                });
             }
             Event::CoordStepDown { server_id, .. }
             | Event::Crash { server_id }
@@ -189,7 +192,8 @@ impl Stats {
         if index <= self.committed {
             return;
         }
-        (self.committed, self.commits) = (index, self.commits + 1);
+        self.committed = index;
+        self.commits += 1;
         self.commit_gap = longer_gap(self.commit_gap, (self.last_commit, t_ns));
         self.last_commit = self.last_commit.max(t_ns);
     }

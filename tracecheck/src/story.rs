@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use tracecheck_judge::shards::{EntryKind, Shards, Transition, find};
 use tracecheck_judge::wording::{ellipsize, escape_control};
 use tracecheck_schema::{
-    Event, GroupId, KvOutcome, Node, Record, SHARDS, Shard, ShardStatus, Stamp, shard_of,
+    Event, GroupId, KvOutcome, Layout, Node, Record, SHARDS, Shard, ShardStatus, Stamp, shard_of,
 };
 
 /// Returns the shard that an event names, or that its key belongs to.
@@ -85,6 +85,8 @@ impl Story {
     pub fn push(&mut self, record: &Record) {
         self.shards.observe(record);
         self.pending.extend(self.notes.remove(&record.at).unwrap_or_default());
+
+        // An entry's line is written at the ShardState record that follows it.
         let is_entry = matches!(record.event, Event::Executed { .. } | Event::ShardCommand { .. });
         if is_entry
             && self.shards.member(record).is_some()
@@ -92,6 +94,7 @@ impl Story {
         {
             return;
         }
+
         let notes = std::mem::take(&mut self.pending);
         let (node_name, text, weight) = match self.describe(record, !notes.is_empty()) {
             Some(line) => line,
@@ -104,20 +107,19 @@ impl Story {
         };
         let text = escape_control(&text);
         let weight = if notes.is_empty() { weight } else { Weight::Witness };
-        match self.lines.last_mut() {
-            Some(last)
-                if notes.is_empty() && (&last.node_name, &last.text) == (&node_name, &text) =>
-            {
-                last.repeat_count += 1
-            }
-            _ => self.lines.push(Line {
-                t_ns: record.t_ns,
-                node_name,
-                text,
-                weight,
-                notes,
-                repeat_count: 1,
-            }),
+        self.add_line(Line { t_ns: record.t_ns, node_name, text, weight, notes, repeat_count: 1 });
+    }
+
+    /// Appends a line, or counts it if it only repeats the last one.
+    fn add_line(&mut self, line: Line) {
+        if let Some(last) = self.lines.last_mut()
+            && line.notes.is_empty()
+            && last.node_name == line.node_name
+            && last.text == line.text
+        {
+            last.repeat_count += 1;
+        } else {
+            self.lines.push(line);
         }
     }
 
@@ -127,39 +129,18 @@ impl Story {
         let node = record.at.node.to_string();
         if let Some(change) = self.shards.transitions.iter().find(|change| change.shard == shard) {
             let (before, after) = change.statuses();
+            if change.before.is_none() && after == ShardStatus::Absent && !is_witness {
+                return None;
+            }
             let weight = if before == after { Weight::Detail } else { Weight::Move };
-            let is_notable = change.before.is_some() || after != ShardStatus::Absent || is_witness;
-            return is_notable.then(|| {
-                (change.group.to_string(), describe_entry(&self.shards, record, change), weight)
-            });
+            let text = describe_entry(&self.shards, record, change);
+            return Some((change.group.to_string(), text, weight));
         }
+
         match &record.event {
             Event::LayoutStored { by, layout } => {
-                let latest = layout.latest();
-                let from = layout.current.owners[shard];
-                let number = latest.number;
-                let to = latest.owners[shard];
-                let before =
-                    self.shards.previous.as_ref().map(|old| old.layout.current.owners[shard]);
-                let (text, moves) = match (&layout.next, before) {
-                    (Some(_), _) if from != to => (
-                        format!(
-                            "begins configuration {number}: the shard moves from {from} to {to}"
-                        ),
-                        true,
-                    ),
-                    (Some(_), _) => {
-                        (format!("begins configuration {number}: the shard stays with {to}"), false)
-                    }
-                    (None, None) => {
-                        (format!("stores configuration {number}: {to} owns the shard"), true)
-                    }
-                    (None, Some(old)) => (
-                        format!("completes configuration {number}: {to} owns the shard"),
-                        old != to,
-                    ),
-                };
-                (moves || is_witness).then(|| (by.to_string(), text, Weight::Move))
+                let (text, moves) = self.describe_layout(layout);
+                if moves || is_witness { Some((by.to_string(), text, Weight::Move)) } else { None }
             }
             Event::WrongGroup { op, shard: other, group } if *other == shard => {
                 Some((node, format!("finds the wrong owner: {group} refuses {op}"), Weight::Detail))
@@ -180,13 +161,33 @@ impl Story {
                 } else {
                     "restores"
                 };
-                Some((
-                    node,
-                    format!("{verb} a snapshot up to {index}: {}", find(shards, shard)),
-                    Weight::Witness,
-                ))
+                let text = format!("{verb} a snapshot up to {index}: {}", find(shards, shard));
+                Some((node, text, Weight::Witness))
             }
             _ => None,
+        }
+    }
+
+    /// Describes what a stored layout means for the shard, and returns whether its owner changes.
+    fn describe_layout(&self, layout: &Layout) -> (String, bool) {
+        let number = layout.latest().number;
+        let from = layout.current.owners[self.shard];
+        let to = layout.latest().owners[self.shard];
+
+        if layout.next.is_some() {
+            let effect = if from == to {
+                format!("stays with {to}")
+            } else {
+                format!("moves from {from} to {to}")
+            };
+            return (format!("begins configuration {number}: the shard {effect}"), from != to);
+        }
+        match &self.shards.previous {
+            None => (format!("stores configuration {number}: {to} owns the shard"), true),
+            Some(previous) => {
+                let moves = previous.layout.current.owners[self.shard] != to;
+                (format!("completes configuration {number}: {to} owns the shard"), moves)
+            }
         }
     }
 
@@ -209,6 +210,7 @@ impl Story {
         let mut selected =
             ranked_indexes.split_off(ranked_indexes.len().saturating_sub(limit.max(witnesses)));
         selected.sort_unstable();
+
         let omitted = if ranked_indexes.is_empty() {
             String::new()
         } else {
@@ -225,13 +227,12 @@ impl Story {
             for part in wrap(&text, available_width) {
                 out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut prefix));
             }
-            for (number, part) in wrap(&notes.join("; "), available_width - 2)
-                .iter()
-                .enumerate()
-                .filter(|_| marker == '>')
-            {
-                out +=
-                    &format!("{marker:<MARGIN$}{}{part}\n", if number == 0 { "^ " } else { "  " });
+            if notes.is_empty() {
+                continue;
+            }
+            for (number, part) in wrap(&notes.join("; "), available_width - 2).iter().enumerate() {
+                let arrow = if number == 0 { "^ " } else { "  " };
+                out += &format!("{marker:<MARGIN$}{arrow}{part}\n");
             }
         }
         out
@@ -272,47 +273,40 @@ pub fn describe_step(records: &[Record], from: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for (index, record) in records.iter().enumerate() {
         shards.observe(record);
-        let is_command = shards
-            .entry(record)
-            .is_some_and(|entry| matches!(entry.kind, EntryKind::Command { .. }));
-        controllers.extend(
-            matches!(record.event, Event::ControllerStart { .. }).then_some(record.at.node),
-        );
-        let is_controllers_result =
-            matches!(record.event, Event::Return { .. }) && controllers.contains(&record.at.node);
-        let line = match (&record.event, shards.transitions.first()) {
-            (Event::ShardState { shard, .. }, Some(change)) if is_command => {
-                format!(
-                    "{}  shard {shard}: {}",
-                    change.group,
-                    describe_entry(&shards, record, change)
-                )
-            }
-            (Event::Printed { by: Node::Run, .. }, _) => continue,
-            (Event::Printed { by, .. }, _) => format!("{by}  {}", phrase(record)),
-            (
-                Event::LayoutStored { .. }
-                | Event::ControllerStart { .. }
-                | Event::ControllerCrash {}
-                | Event::Crash { .. }
-                | Event::WrongGroup { .. }
-                | Event::Return { .. },
-                _,
-            ) if !is_controllers_result => {
-                let node = if let Event::Crash { server_id } = record.event {
-                    server_id.into()
-                } else {
-                    record.at.node
-                };
-                format!("{node}  {}", phrase(record))
-            }
-            _ => continue,
-        };
-        if index >= from && !lines.contains(&line) {
+        if matches!(record.event, Event::ControllerStart { .. }) {
+            controllers.push(record.at.node);
+        }
+        if index >= from
+            && let Some(line) = step_line(&shards, &controllers, record)
+            && !lines.contains(&line)
+        {
             lines.push(line);
         }
     }
     lines
+}
+
+/// Describes a record that `shards` has just observed, if it belongs to the account of a step.
+fn step_line(shards: &Shards, controllers: &[Node], record: &Record) -> Option<String> {
+    let node = match record.event {
+        Event::ShardState { shard, .. } => {
+            let change = shards.transitions.first()?;
+            if !matches!(shards.entry(record)?.kind, EntryKind::Command { .. }) {
+                return None;
+            }
+            let entry = describe_entry(shards, record, change);
+            return Some(format!("{}  shard {shard}: {entry}", change.group));
+        }
+        Event::Printed { by, .. } if by != Node::Run => by,
+        Event::Crash { server_id } => server_id.into(),
+        Event::Return { .. } if !controllers.contains(&record.at.node) => record.at.node,
+        Event::LayoutStored { .. }
+        | Event::ControllerStart { .. }
+        | Event::ControllerCrash {}
+        | Event::WrongGroup { .. } => record.at.node,
+        _ => return None,
+    };
+    Some(format!("{node}  {}", phrase(record)))
 }
 
 /// Describes each group after these records: its shards, and which of its servers are down. Returns
@@ -323,22 +317,30 @@ pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
     for record in records {
         shards.observe(record);
         match record.event {
-            Event::ServerStart { server_id } => drop(is_up.insert(server_id, true)),
-            Event::Crash { server_id } => drop(is_up.insert(server_id, false)),
+            Event::ServerStart { server_id } => {
+                is_up.insert(server_id, true);
+            }
+            Event::Crash { server_id } => {
+                is_up.insert(server_id, false);
+            }
             _ => {}
         }
     }
-    let describe = |(group, servers): (GroupId, &[_])| {
+
+    let mut states = Vec::new();
+    for (group, servers) in shards.groups() {
         let holdings = (0..SHARDS).map(|shard| Some((shard, shards.latest(group, shard)?.holding)));
-        let description = format_shards(&holdings.collect::<Option<Vec<_>>>()?);
+        let Some(holdings) = holdings.collect::<Option<Vec<_>>>() else { continue };
+        let mut description = format_shards(&holdings);
+
         let stopped = servers.iter().filter(|server| is_up.get(*server) == Some(&false));
         let stopped: String = stopped.map(|server| format!(" {}", Node::from(*server))).collect();
-        Some((
-            group,
-            if stopped.is_empty() { description } else { format!("{description}; down:{stopped}") },
-        ))
-    };
-    shards.groups().filter_map(describe).collect()
+        if !stopped.is_empty() {
+            description += &format!("; down:{stopped}");
+        }
+        states.push((group, description));
+    }
+    states
 }
 
 /// Returns the shard that a failure is about. `message` describes the failure.

@@ -14,7 +14,7 @@ use crate::read::TRACING_KIT;
 use crate::schema::{Header, Record, Stamp};
 use crate::{
     ColumnOptions, LocatedViolation, Overall, Overwrite, Overwrites, RuleInfo, Stopwatch, Verdict,
-    Verdicts, Violation, describe_faults,
+    Verdicts, Violation, Witness, describe_faults,
 };
 use clap::Parser;
 use serde_json::json;
@@ -66,6 +66,18 @@ struct Report {
 }
 
 impl Report {
+    /// Creates the report for a run that cannot be judged at all.
+    fn unjudged(path: String, paths: &[String], problem: String, status: Status) -> Report {
+        Report {
+            path,
+            paths: paths.to_vec(),
+            notes: Vec::new(),
+            problem: Some(problem),
+            judgement: None,
+            status,
+        }
+    }
+
     /// Returns the file name and line number of a location.
     fn file_and_line(&self, location: Location) -> (&str, u64) {
         let (file, line) = split_location(location);
@@ -139,26 +151,21 @@ fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Statu
     }
 }
 
-fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
+fn run_name(paths: &[String], merge: bool) -> String {
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
     let names = if names.len() > MAX_NAMES { input::name_of_run(paths) } else { names.join(" + ") };
-    let path = if merge { format!("{names} merged") } else { names };
-    let mut report = Report {
-        path,
-        paths: paths.to_vec(),
-        notes: vec![],
-        problem: None,
-        judgement: None,
-        status: Status::Pass,
-    };
+    if merge { format!("{names} merged") } else { names }
+}
+
+fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
+    let path = run_name(paths, merge);
     let (header, mut files) = match open(paths, merge) {
         Ok(opened) => opened,
-        Err((problem, status)) => {
-            (report.problem, report.status) = (Some(problem), status);
-            return report;
-        }
+        Err((problem, status)) => return Report::unjudged(path, paths, problem, status),
     };
     files.ignore_real_clocks(&header);
+
+    // Judge as many records as can be read: a violation counts even if the rest is unreadable.
     let mut checker = Checker::new(&header, files.declared_events().as_deref(), &paths[0], merge);
     let mut records = 0;
     let mut problem = None;
@@ -175,35 +182,34 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
     if records == 0 && problem.is_none() {
         let reason =
             "the file contains only a header: the run recorded no events or was killed at startup";
-        (report.problem, report.status) =
-            (Some(format!("{}: {reason}", report.path)), Status::Unknown);
-        return report;
+        let problem = format!("{path}: {reason}");
+        return Report::unjudged(path, paths, problem, Status::Unknown);
     }
+
     let Checked { verdicts, violations, records: project_records } =
         checker.finish(problem.is_some(), rules);
-    report.status = match (verdicts.overall(), &problem) {
+    let status = match (verdicts.overall(), &problem) {
         (Overall::Fail, _) => Status::Fail,
         (_, Some((_, status))) => *status,
         (Overall::Unknown, None) => Status::Unknown,
         (Overall::Pass, None) => Status::Pass,
     };
-    report.notes = std::mem::take(&mut files.notes);
-    report.problem = problem.map(|(message, _)| message);
+
     let mut overwrites = BTreeMap::new();
     let witnesses = find_witnesses(paths, merge, &verdicts, &mut overwrites);
     let mut stopwatch = Stopwatch::default();
     let project_records =
         project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
-    report.judgement = Some(Judgement {
-        header,
-        records,
-        verdicts,
-        violations,
-        witnesses,
-        overwrites,
-        project_records,
-    });
-    report
+    let judgement =
+        Judgement { header, records, verdicts, violations, witnesses, overwrites, project_records };
+    Report {
+        path,
+        paths: paths.to_vec(),
+        notes: std::mem::take(&mut files.notes),
+        problem: problem.map(|(message, _)| message),
+        judgement: Some(judgement),
+        status,
+    }
 }
 
 /// Rereads the files to find the witness records, because the judge does not store records.
@@ -238,22 +244,25 @@ fn find_witnesses(
 
 /// Prints one line per file.
 fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
-    let first = report.judgement.as_ref().and_then(|judged| judged.verdicts.failed().next());
-    let reason = match (first, &report.judgement) {
-        (Some(violation), _) => format!(": {violation}"),
-        (None, Some(judged)) => judged
-            .verdicts
-            .iter()
-            .find_map(|(info, verdict)| match verdict {
-                Verdict::Unknown(reason) => Some(format!(": {}: {reason}", info.id)),
-                _ => None,
-            })
-            .unwrap_or_default(),
-        (None, None) => String::new(),
-    };
-    let coverage = report.judgement.as_ref().map(|judged| describe_coverage(&judged.verdicts));
-    let suffix = if reason.is_empty() { coverage.unwrap_or_default() } else { reason };
+    let suffix = report
+        .judgement
+        .as_ref()
+        .map(|judged| summary_suffix(&judged.verdicts))
+        .unwrap_or_default();
     out.line(&format!("{}: {}{suffix}", report.path, report.status.label()))
+}
+
+/// Names the first violation, or else the first unknown verdict, or else the coverage.
+fn summary_suffix(verdicts: &Verdicts) -> String {
+    if let Some(violation) = verdicts.failed().next() {
+        return format!(": {violation}");
+    }
+    for (info, verdict) in verdicts.iter() {
+        if let Verdict::Unknown(reason) = verdict {
+            return format!(": {}: {reason}", info.id);
+        }
+    }
+    describe_coverage(verdicts)
 }
 
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
@@ -261,7 +270,8 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         return out.line(&format!("{}: {}", report.path, report.status.label()));
     };
     let Header { run, servers, .. } = &judgement.header;
-    let (label, coverage) = (report.status.label(), describe_coverage(&judgement.verdicts));
+    let label = report.status.label();
+    let coverage = describe_coverage(&judgement.verdicts);
     out.line(&format!("{}: {}{coverage}", report.path, label.to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
@@ -305,17 +315,32 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
 }
 
 fn as_json(report: &Report) -> serde_json::Value {
-    let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
+    let mut value = json!({
+        "file": report.path,
+        "overall": report.status.label(),
+        "problem": report.problem,
+        "notes": report.notes,
+    });
     let Some(judgement) = &report.judgement else { return value };
-    let witness = |witness: &crate::Witness| {
-        let location = judgement
-            .witnesses
-            .get(&witness.at)
-            .map(|(location, _)| report.file_and_line(*location));
-        let (file, line) = location.unzip();
-        json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
-    };
-    let rule_json = |(info, verdict): (&RuleInfo, &Verdict)| match verdict {
+
+    value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
+    value["records"] = json!(judgement.records);
+    let verdicts = judgement.verdicts.iter();
+    value["rules"] =
+        verdicts.map(|(info, verdict)| rule_json(report, judgement, info, verdict)).collect();
+    let not_checked = judgement.verdicts.not_checked().iter();
+    value["notChecked"] =
+        not_checked.map(|it| json!({ "rule": it.rule.id, "missing": it.missing })).collect();
+    value
+}
+
+fn rule_json(
+    report: &Report,
+    judgement: &Judgement,
+    info: &RuleInfo,
+    verdict: &Verdict,
+) -> serde_json::Value {
+    match verdict {
         Verdict::Pass(met_count) => {
             json!({ "rule": info.id, "verdict": "pass", "obligations": met_count })
         }
@@ -323,21 +348,29 @@ fn as_json(report: &Report) -> serde_json::Value {
         Verdict::Unknown(reason) => {
             json!({ "rule": info.id, "verdict": "unknown", "sentence": reason })
         }
-        Verdict::Fail(violation) => json!({
-            "rule": info.id,
-            "verdict": "fail",
-            "sentence": violation.sentence,
-            "expected": violation.expected,
-            "file": judgement.location(violation).map(|location| report.file_and_line(location).0),
-            "line": judgement.location(violation).map(|location| report.file_and_line(location).1),
-            "witnesses": violation.witnesses.iter().map(witness).collect::<Vec<_>>(),
-        }),
-    };
-    value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
-    value["records"] = json!(judgement.records);
-    value["rules"] = judgement.verdicts.iter().map(rule_json).collect();
-    let not_checked = judgement.verdicts.not_checked().iter();
-    value["notChecked"] =
-        not_checked.map(|it| json!({ "rule": it.rule.id, "missing": it.missing })).collect();
-    value
+        Verdict::Fail(violation) => {
+            let location = judgement.location(violation);
+            let (file, line) = location.map(|location| report.file_and_line(location)).unzip();
+            let witnesses: Vec<_> = violation
+                .witnesses
+                .iter()
+                .map(|witness| witness_json(report, judgement, witness))
+                .collect();
+            json!({
+                "rule": info.id,
+                "verdict": "fail",
+                "sentence": violation.sentence,
+                "expected": violation.expected,
+                "file": file,
+                "line": line,
+                "witnesses": witnesses,
+            })
+        }
+    }
+}
+
+fn witness_json(report: &Report, judgement: &Judgement, witness: &Witness) -> serde_json::Value {
+    let found = judgement.witnesses.get(&witness.at);
+    let (file, line) = found.map(|(location, _)| report.file_and_line(*location)).unzip();
+    json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
 }

@@ -62,7 +62,9 @@ pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
     for (entry, peer) in entries.iter().zip(peers) {
         let action = design_action(&entry.tag);
         let event = action.and_then(|action| Body { entry, nodes, peer }.event(action));
-        incomplete.extend(action.filter(|_| event.is_none()));
+        if event.is_none() {
+            incomplete.extend(action);
+        }
         events.push(event);
     }
 

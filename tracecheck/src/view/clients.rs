@@ -17,8 +17,8 @@ const MAX_SEARCH_STEPS: u64 = 200_000;
 #[derive(Default)]
 pub(super) struct Clients {
     history: History,
-    /// The operations in history order, each with the numbers of its Invoke and Return records.
-    operations: Vec<(Op, u64, Option<u64>)>,
+    /// The operations in history order.
+    operations: Vec<OperationRecords>,
     indexes: FxHashMap<Op, usize>,
     /// The number of records seen so far.
     records: u64,
@@ -26,6 +26,17 @@ pub(super) struct Clients {
     /// so, no order is shown.
     is_inconsistent: bool,
 }
+
+/// An operation, and the numbers of its Invoke and Return records.
+struct OperationRecords {
+    op: Op,
+    invoked: u64,
+    returned: Option<u64>,
+}
+
+/// The position of each operation in the order of its key, starting at 1, by its index in the
+/// history.
+type Positions = FxHashMap<usize, usize>;
 
 /// An operation as shown on a page.
 #[derive(Clone, Debug, Serialize)]
@@ -97,13 +108,17 @@ impl Clients {
         match event {
             Event::Invoke { op, .. } if !self.is_inconsistent => {
                 self.indexes.insert(*op, self.operations.len());
-                self.operations.push((*op, self.records, None));
+                self.operations.push(OperationRecords {
+                    op: *op,
+                    invoked: self.records,
+                    returned: None,
+                });
                 self.is_inconsistent = self.history.observe(event, self.records).is_err();
             }
             Event::Return { op, .. } if !self.is_inconsistent => {
                 self.is_inconsistent = self.history.observe(event, self.records).is_err();
                 if let Some(index) = self.indexes.get(op) {
-                    self.operations[*index].2 = Some(self.records);
+                    self.operations[*index].returned = Some(self.records);
                 }
             }
             _ => {}
@@ -111,69 +126,84 @@ impl Clients {
     }
 
     /// Returns the client data for the referenced operations. `verdict` is the judge's
-    /// linearizability verdict; `before` is the number of records before the page, and `count` is
-    /// the number on it.
+    /// linearizability verdict; `page` has the number of records before the page, and the number on
+    /// it.
     pub(super) fn data(
         &self,
         mut mentioned: MentionedOperations,
         verdict: Option<&Verdict>,
-        (before, count): (u64, u64),
+        page: (u64, u64),
     ) -> ClientData {
         if mentioned.operations.is_empty() {
             return ClientData::default();
         }
+
         let mut contradiction = None;
         let mut note = None;
-        let mut numbers: FxHashMap<usize, usize> = FxHashMap::default();
-        match verdict {
-            _ if self.is_inconsistent => {
-                note = Some("A result has no matching invocation, so no order is shown.".to_owned())
+        let mut positions = Positions::default();
+        if self.is_inconsistent {
+            note = Some("A result has no matching invocation, so no order is shown.".to_owned());
+        } else if let Some(Verdict::Fail(_)) = verdict {
+            if let linear::Verdict::Violation(explanation) =
+                linear::check(&self.history, Budget::default())
+            {
+                contradiction = Some(self.contradiction(&explanation, &mut mentioned));
             }
-            Some(Verdict::Fail(_)) => {
-                if let linear::Verdict::Violation(explanation) =
-                    linear::check(&self.history, Budget::default())
-                {
-                    contradiction = Some(self.contradiction(&explanation, &mut mentioned));
-                }
-            }
-            _ => {
-                for order in orders(&self.history, MAX_SEARCH_STEPS) {
-                    match order {
-                        Some(order) => numbers.extend(order.into_iter().zip(1..)),
-                        None => {
-                            note = Some(format!(
-                                "No order was found for some keys within {MAX_SEARCH_STEPS} steps."
-                            ))
-                        }
-                    }
-                }
-            }
+        } else {
+            (positions, note) = self.find_orders();
         }
-        if let (Some(Verdict::Unknown(reason)), None) = (verdict, &note) {
+        if note.is_none()
+            && let Some(Verdict::Unknown(reason)) = verdict
+        {
             note = Some(format!("So far: {reason}."));
         }
-        let index_of = |record: u64| record.checked_sub(before + 1).filter(|index| *index < count);
-        let to_row = |op: &Op| {
-            let Some(&number) = self.indexes.get(op) else {
-                return ShownOperation::placeholder_operation(*op);
-            };
-            let (Some(operation), Some(records)) =
-                (self.history.get(number), self.operations.get(number))
-            else {
-                return ShownOperation::placeholder_operation(*op);
-            };
-            ShownOperation {
-                key: operation.call.key().to_owned(),
-                call: operation.call.to_string(),
-                outcome: records.2.map_or(String::new(), |_| operation.outcome.to_string()),
-                from: index_of(records.1),
-                to: records.2.and_then(index_of),
-                order: numbers.get(&number).copied(),
-                ..ShownOperation::placeholder_operation(*op)
-            }
-        };
-        let operations = mentioned.operations.iter().map(to_row).collect();
+
+        let mut operations = Vec::new();
+        for &op in &mentioned.operations {
+            let shown = self.show(op, &positions, page);
+            operations.push(shown.unwrap_or_else(|| ShownOperation::placeholder_operation(op)));
+        }
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
+    }
+
+    /// Orders the operations of each key. Also returns a note if the search gave up on some keys.
+    fn find_orders(&self) -> (Positions, Option<String>) {
+        let mut positions = Positions::default();
+        let mut note = None;
+        for order in orders(&self.history, MAX_SEARCH_STEPS) {
+            if let Some(order) = order {
+                positions.extend(order.into_iter().zip(1..));
+            } else {
+                note = Some(format!(
+                    "No order was found for some keys within {MAX_SEARCH_STEPS} steps."
+                ));
+            }
+        }
+        (positions, note)
+    }
+
+    /// Returns `None` if the operation's invocation is not in the trace.
+    fn show(
+        &self,
+        op: Op,
+        positions: &Positions,
+        (before, count): (u64, u64),
+    ) -> Option<ShownOperation> {
+        let number = *self.indexes.get(&op)?;
+        let operation = self.history.get(number)?;
+        let records = self.operations.get(number)?;
+        let index_on_page =
+            |record: u64| record.checked_sub(before + 1).filter(|index| *index < count);
+        let has_returned = records.returned.is_some();
+        Some(ShownOperation {
+            key: operation.call.key().to_owned(),
+            call: operation.call.to_string(),
+            outcome: if has_returned { operation.outcome.to_string() } else { String::new() },
+            from: index_on_page(records.invoked),
+            to: records.returned.and_then(index_on_page),
+            order: positions.get(&number).copied(),
+            ..ShownOperation::placeholder_operation(op)
+        })
     }
 
     fn contradiction(
@@ -185,7 +215,7 @@ impl Clients {
             .numbers
             .iter()
             .filter_map(|number| self.operations.get(*number))
-            .map(|(op, _, _)| mentioned.operation_number(*op))
+            .map(|records| mentioned.operation_number(records.op))
             .collect();
         let ops_at = |indexes: &[usize]| {
             indexes.iter().filter_map(|index| ops.get(*index)).copied().collect()

@@ -34,6 +34,25 @@ struct ViolatedRule {
     witnesses: Vec<(Option<usize>, String, String)>,
 }
 
+impl ViolatedRule {
+    /// `indexes` has the index of each record on the page.
+    fn new(violation: &Violation, indexes: &FxHashMap<Stamp, usize>) -> ViolatedRule {
+        let mut witnesses = Vec::new();
+        for witness in &violation.witnesses {
+            let index = indexes.get(&witness.at).copied();
+            witnesses.push((index, witness.at.to_string(), witness.note.clone()));
+        }
+        ViolatedRule {
+            rule: violation.rule.id,
+            says: violation.rule.sentence,
+            source: violation.rule.source,
+            sentence: violation.sentence.clone(),
+            expected: violation.expected.clone(),
+            witnesses,
+        }
+    }
+}
+
 impl Summary {
     pub(super) fn new(
         verdicts: &Verdicts,
@@ -45,36 +64,23 @@ impl Summary {
         } else {
             records.iter().enumerate().map(|(index, record)| (record.at, index)).collect()
         };
-        let to_violated_rule = |violation: &Violation| ViolatedRule {
-            rule: violation.rule.id,
-            says: violation.rule.sentence,
-            source: violation.rule.source,
-            sentence: violation.sentence.clone(),
-            expected: violation.expected.clone(),
-            witnesses: violation
-                .witnesses
-                .iter()
-                .map(|witness| {
-                    (
-                        indexes.get(&witness.at).copied(),
-                        witness.at.to_string(),
-                        witness.note.clone(),
-                    )
-                })
-                .collect(),
-        };
-        let mut passed = 0;
+        let broken =
+            violations.iter().map(|violation| ViolatedRule::new(violation, &indexes)).collect();
+
+        let mut held = 0;
         let mut obligations = 0;
         let mut unknown = Vec::new();
         for (info, verdict) in verdicts.iter() {
             match verdict {
                 Verdict::Pass(met_count) => {
-                    (passed, obligations) = (passed + 1, obligations + met_count)
+                    held += 1;
+                    obligations += met_count;
                 }
                 Verdict::Unknown(reason) => unknown.push((info.id, reason.clone())),
                 Verdict::Vacuous | Verdict::Fail(_) => {}
             }
         }
+
         let overall = match verdicts.overall() {
             Overall::Pass => "pass",
             Overall::Fail => "fail",
@@ -82,10 +88,10 @@ impl Summary {
         };
         Summary {
             overall,
-            held: passed,
+            held,
             obligations,
             not_checked: verdicts.not_checked().len(),
-            broken: violations.iter().map(to_violated_rule).collect(),
+            broken,
             unknown,
         }
     }

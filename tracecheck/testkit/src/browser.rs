@@ -82,25 +82,22 @@ impl Browser {
             .stdout(Stdio::piped())
             .spawn()
             .expect("the shell starts");
-        let (stdin, stdout) =
-            (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
-        let stdout = read_messages(stdout);
-        let errors = Vec::new();
-        let last_id = 0;
-        let session = None;
-        let loaded = false;
-        let allowed_prefix = "file:".to_owned();
+
+        let stdin = child.stdin.take().expect("piped");
+        let messages = read_messages(child.stdout.take().expect("piped"));
         let mut browser = Browser {
             child,
             stdin,
-            messages: stdout,
-            session,
-            last_id,
-            errors,
-            loaded,
-            allowed_prefix,
+            messages,
+            session: None,
+            last_id: 0,
+            errors: Vec::new(),
+            loaded: false,
+            allowed_prefix: "file:".to_owned(),
             _profile: profile,
         };
+
+        // Open a tab, and subscribe to the events that `handle_event` needs.
         let target = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         browser.session =

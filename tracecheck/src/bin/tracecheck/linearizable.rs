@@ -117,10 +117,12 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     if let Some(initial) = &args.initial {
         loaded.history.set_initial_value(&value(initial));
     }
-    (report.format, report.operations) = (Some(loaded.format), loaded.history.len());
+    report.format = Some(loaded.format);
+    report.operations = loaded.history.len();
     if loaded.is_sorted {
         report.notes.push("The lines were out of order, so they were sorted by :time.".to_owned());
     }
+
     let budget = Budget { steps: args.budget, ..Budget::default() };
     // Vector clocks give only a partial order, and the last line may be incomplete. In both cases,
     // the verdict depends on which operations are involved in the violation.
@@ -128,10 +130,9 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     if needs_explanation && loaded.history.len() > LONG_HISTORY_OPERATIONS {
         print_early_verdict(&loaded, budget, name);
     }
-    let verdict = check(
-        &loaded.history,
-        Budget { explaining: if needs_explanation { budget.explaining } else { 0 }, ..budget },
-    );
+    let explaining = if needs_explanation { budget.explaining } else { 0 };
+    let verdict = check(&loaded.history, Budget { explaining, ..budget });
+
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
         (Verdict::Violation(explanation), _) if !holds_in_causal_order(&explanation, loaded.causality.as_ref()) => (
             Status::Unknown,
@@ -216,7 +217,7 @@ fn client_names_note(explanation: &Explanation, loaded: &Loaded) -> Option<Strin
         .iter()
         .filter_map(|client| Some(format!("c{client} is {:?}", loaded.names.get(client)?)));
     let names: Vec<String> = names.collect();
-    (!names.is_empty()).then(|| format!("{}.", names.join(", ")))
+    if names.is_empty() { None } else { Some(format!("{}.", names.join(", "))) }
 }
 
 /// Suggests where an unexpected value came from: a failed operation, or an initial value that would
@@ -226,36 +227,31 @@ fn value_origin_note(
     loaded: &mut Loaded,
     args: &Args,
 ) -> Option<String> {
-    let observed_value = |operation: &Operation| match (&operation.call, &operation.outcome) {
-        (_, KvOutcome::Value { value }) => Some(value.clone()),
-        (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from.clone()),
-        _ => None,
-    };
-    let needed =
-        explanation.operations.iter().zip(&explanation.needed).filter(|(_, needed)| **needed);
     let values: BTreeSet<String> =
-        needed.filter_map(|(operation, _)| observed_value(operation)).collect();
-    let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
+        needed_operations(explanation).filter_map(observed_value).collect();
     // Each value requires another check of the whole history.
     if args.initial.is_some() || !explanation.minimal || values.len() > 3 {
         return None;
     }
-    let writes: Vec<Operation> =
-        (0..loaded.history.len()).filter_map(|index| loaded.history.get(index)).collect();
-    let writes = writes.iter().filter(|operation| match &operation.call {
-        KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } => values.contains(value),
-        _ => false,
-    });
-    let (failed, others): (Vec<&Operation>, Vec<&Operation>) =
-        writes.partition(|operation| operation.outcome == KvOutcome::Failed {});
-    if let ([Operation { client, invoked_at, returned_at, .. }, ..], []) =
-        (&failed[..], &others[..])
+
+    let mut writes = Vec::new();
+    for operation in (0..loaded.history.len()).filter_map(|index| loaded.history.get(index)) {
+        if let KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } = &operation.call
+            && values.contains(value)
+        {
+            writes.push(operation);
+        }
+    }
+    if let Some(Operation { client, invoked_at, returned_at, .. }) = writes.first()
+        && writes.iter().all(|write| write.outcome == KvOutcome::Failed {})
     {
         return Some(format!(
             "c{client} tried to write that value (lines {invoked_at}-{returned_at}), but the \
              operation was reported as failed; a failed operation must not take effect."
         ));
     }
+
+    let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
     let value = values.into_iter().filter(|value| !value.is_empty()).find(|value| {
         loaded.history.set_initial_value(value);
         matches!(check(&loaded.history, budget), Verdict::Linearizable { .. })
@@ -266,11 +262,24 @@ fn value_origin_note(
     ))
 }
 
+/// Returns the operations that the violation cannot do without.
+fn needed_operations(explanation: &Explanation) -> impl Iterator<Item = &Operation> {
+    let operations = explanation.operations.iter().zip(&explanation.needed);
+    operations.filter(|(_, needed)| **needed).map(|(operation, _)| operation)
+}
+
+/// Returns the value that an operation proves the key to have had.
+fn observed_value(operation: &Operation) -> Option<String> {
+    match (&operation.call, &operation.outcome) {
+        (_, KvOutcome::Value { value }) => Some(value.clone()),
+        (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from.clone()),
+        _ => None,
+    }
+}
+
 /// Whether a violation depends on the contents of `line`.
 fn depends_on_line(explanation: &Explanation, line: Option<u64>) -> bool {
-    let mut operations =
-        explanation.operations.iter().zip(&explanation.needed).filter(|(_, needed)| **needed);
-    line.is_some() && operations.any(|(operation, _)| line == Some(operation.returned_at))
+    needed_operations(explanation).any(|operation| line == Some(operation.returned_at))
 }
 
 /// Whether a violation still holds when events are ordered only by the vector clocks in
@@ -289,21 +298,28 @@ fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::R
     let Report { name, status, sentence, explanation, .. } = report;
     if *status == Status::Unreadable {
         print_error(sentence);
+        return out.line(&format!("{name}: {}", status.label()));
     }
-    if quiet || *status == Status::Unreadable {
-        let reason =
-            if *status == Status::Unreadable { String::new() } else { format!(": {sentence}") };
-        return out.line(&format!("{name}: {}{reason}", status.label()));
+    if quiet {
+        return out.line(&format!("{name}: {}: {sentence}", status.label()));
     }
+
     out.line(&format!("{name}: {}", status.label().to_uppercase()))?;
     out.paragraph("  ", sentence)?;
     for note in &report.notes {
         out.paragraph("  ", note)?;
     }
-    let Some(explanation) = explanation else { return Ok(()) };
+    match explanation {
+        Some(explanation) => print_explanation(explanation, out),
+        None => Ok(()),
+    }
+}
+
+fn print_explanation(explanation: &Explanation, out: &mut Output) -> anyhow::Result<()> {
     if explanation.order.is_empty() && !explanation.minimal {
         return out.paragraph("  ", "The search for a small counterexample reached its limit.");
     }
+
     let subject = match explanation.needed.iter().filter(|needed| **needed).count() {
         1 => "The operation that cannot be placed".to_owned(),
         count => format!("The {count} operations that cannot be ordered"),
@@ -320,29 +336,6 @@ fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::R
 }
 
 fn as_json(report: &Report<'_>) -> serde_json::Value {
-    let operation = |operation: &Operation| {
-        json!({
-            "client": operation.client,
-            "call": operation.call,
-            "outcome": operation.outcome,
-            "invoked": operation.invoked,
-            "returned": operation.returned,
-            "invokedLine": operation.invoked_at,
-            "returnedLine": if operation.returned_at == 0 { None } else { Some(operation.returned_at) },
-        })
-    };
-    let violation = report.explanation.as_ref().map(|explanation| {
-        json!({
-            "key": explanation.key,
-            "operations": explanation.operations.iter().map(operation).collect::<Vec<_>>(),
-            "needed": explanation.needed,
-            "minimal": explanation.minimal,
-            "order": explanation.order,
-            "leftOut": explanation.left_out,
-            "couldFind": explanation.could_find,
-            "otherWrites": explanation.others,
-        })
-    });
     json!({
         "file": report.name,
         "overall": report.status.label(),
@@ -350,6 +343,32 @@ fn as_json(report: &Report<'_>) -> serde_json::Value {
         "operations": report.operations,
         "sentence": report.sentence,
         "notes": report.notes,
-        "violation": violation,
+        "violation": report.explanation.as_deref().map(violation_json),
+    })
+}
+
+fn violation_json(explanation: &Explanation) -> serde_json::Value {
+    json!({
+        "key": explanation.key,
+        "operations": explanation.operations.iter().map(operation_json).collect::<Vec<_>>(),
+        "needed": explanation.needed,
+        "minimal": explanation.minimal,
+        "order": explanation.order,
+        "leftOut": explanation.left_out,
+        "couldFind": explanation.could_find,
+        "otherWrites": explanation.others,
+    })
+}
+
+fn operation_json(operation: &Operation) -> serde_json::Value {
+    let returned_line = if operation.returned_at == 0 { None } else { Some(operation.returned_at) };
+    json!({
+        "client": operation.client,
+        "call": operation.call,
+        "outcome": operation.outcome,
+        "invoked": operation.invoked,
+        "returned": operation.returned,
+        "invokedLine": operation.invoked_at,
+        "returnedLine": returned_line,
     })
 }

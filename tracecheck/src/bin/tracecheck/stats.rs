@@ -46,7 +46,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         let (stats, input_error) = collect_stats(paths);
         let (problem, file_status) = input_error.unzip();
         status = status.worst(file_status.unwrap_or(Status::Pass));
-        if let Some(problem) = problem.as_ref().filter(|_| args.format == Format::Human) {
+        if args.format == Format::Human
+            && let Some(problem) = &problem
+        {
             print_error(problem);
         }
         match (args.format, stats) {
@@ -107,6 +109,15 @@ fn format_gap((from, to): Gap) -> String {
 }
 
 fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+    print_heading(name, stats, out)?;
+    print_overview(stats, out)?;
+    print_clients(stats, out)?;
+    print_leaders(stats, out)?;
+    print_messages(stats, out)?;
+    print_counts(stats, out)
+}
+
+fn print_heading(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let header = &stats.header;
     out.paragraph("", &format!("{name}: run {}, seed {}", header.run.name, header.run.seed))?;
     let end_note = if stats.ended { "" } else { "; the trace has no RunEnd" };
@@ -120,26 +131,24 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
     if header.kit == TRACING_KIT {
         out.paragraph("  ", "The log has no times, so each line counts as one second.")?;
     }
-    out.line("")?;
+    out.line("")
+}
+
+fn print_overview(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let wins = stats.leaders.len();
-    let count_of = |action: Action| stats.count_of(action);
+    let taken = stats.count_of(Action::SnapshotTaken);
+    let installed = stats.count_of(Action::SnapshotInstalled);
     let applied = stats
         .applied
         .iter()
         .map(|(server, (index, count))| format!("{server} up to {index} ({count})"));
+
     let rows = [
         ("terms", format!("up to {}", stats.highest_term)),
         ("elections", format!("{} attempts, {wins} wins", stats.attempts)),
         ("commits", format!("{} entries, up to index {}", stats.commits, stats.committed)),
         ("applied", applied.collect::<Vec<_>>().join(", ")),
-        (
-            "snapshots",
-            format!(
-                "{} taken, {} installed",
-                count_of(Action::SnapshotTaken),
-                count_of(Action::SnapshotInstalled)
-            ),
-        ),
+        ("snapshots", format!("{taken} taken, {installed} installed")),
         ("crashes", stats.crashes().to_string()),
         ("no leader", format!("longest for {}", format_gap(stats.leaderless()))),
         ("no commit", format!("longest for {}", format_gap(stats.longest_commit_gap()))),
@@ -148,10 +157,7 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
         let text = if text.is_empty() { "nothing" } else { &text };
         out.paragraph(&format!("  {label:<11}"), text)?;
     }
-    print_clients(stats, out)?;
-    print_leaders(stats, out)?;
-    print_messages(stats, out)?;
-    print_counts(stats, out)
+    Ok(())
 }
 
 /// Prints the number of events by node, by family and by name.
@@ -172,7 +178,6 @@ fn print_counts(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
 /// Prints the client operations, or nothing for a run without clients.
 fn print_clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let Operations { invoked, answered, failed, unknown } = stats.operations;
-    let count_of = |action: Action| stats.count_of(action);
     let count = stats.nodes.keys().filter(|node| matches!(node, Node::Client(_))).count();
     // In a DistributedClocks log, the clients' operations are not among the converted events.
     if count == 0 || stats.header.kit == TRACING_KIT {
@@ -184,8 +189,8 @@ fn print_clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     out.paragraph("  operations ", &text)?;
     let text = format!(
         "{} entries, {} reads confirmed",
-        count_of(Action::Executed),
-        count_of(Action::ReadPoint)
+        stats.count_of(Action::Executed),
+        stats.count_of(Action::ReadPoint)
     );
     out.paragraph("  executed   ", &text)
 }
@@ -200,12 +205,10 @@ fn print_leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         rows.push([server.to_string(), term.to_string(), format_seconds(*from_ns), until]);
     }
     print_rows(&[LEFT.at_least(7), RIGHT.at_least(6), RIGHT.at_least(10)], &rows, out)?;
-    match stats.leaders.len() {
-        count if count > MAX_LEADERS_SHOWN => {
-            out.line(&format!("  and {} more", count - MAX_LEADERS_SHOWN))
-        }
-        _ => Ok(()),
+    if stats.leaders.len() > MAX_LEADERS_SHOWN {
+        out.line(&format!("  and {} more", stats.leaders.len() - MAX_LEADERS_SHOWN))?;
     }
+    Ok(())
 }
 
 fn print_messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
@@ -233,12 +236,16 @@ fn print_rows(columns: &[Column], rows: &[[String; 4]], out: &mut Output) -> any
     raftlab_table::render(columns, rows).lines().try_for_each(|line| out.line(&format!("  {line}")))
 }
 
+fn gap_json((from, to): Gap) -> serde_json::Value {
+    json!({ "fromNs": from, "toNs": to })
+}
+
+fn reign_json(reign: &Reign) -> serde_json::Value {
+    let Reign { server, term, from_ns, until_ns } = reign;
+    json!({ "server": server, "term": term, "fromNs": from_ns, "untilNs": until_ns })
+}
+
 fn as_json(stats: &Stats) -> serde_json::Value {
-    let gap_json = |(from, to): Gap| json!({ "fromNs": from, "toNs": to });
-    let reign = |reign: &Reign| {
-        let Reign { server, term, from_ns, until_ns } = reign;
-        json!({ "server": server, "term": term, "fromNs": from_ns, "untilNs": until_ns })
-    };
     let applied = stats.applied.iter().map(|(server, (index, count))| {
         (server.to_string(), json!({ "index": index, "operations": count }))
     });
@@ -253,6 +260,7 @@ fn as_json(stats: &Stats) -> serde_json::Value {
     let Operations { invoked, answered, failed, unknown } = stats.operations;
     let nodes = stats.nodes.iter().map(|(node, count)| (node.to_string(), json!(count)));
     let families = FAMILIES.map(|family| (family.name().to_owned(), json!(stats.count_in(family))));
+
     json!({
         "run": { "name": stats.header.run.name, "seed": stats.header.run.seed },
         "records": stats.records,
@@ -263,7 +271,7 @@ fn as_json(stats: &Stats) -> serde_json::Value {
         "nodes": nodes.collect::<serde_json::Map<_, _>>(),
         "highestTerm": stats.highest_term,
         "elections": { "attempts": stats.attempts, "wins": stats.leaders.len() },
-        "leaders": stats.leaders.iter().map(reign).collect::<Vec<_>>(),
+        "leaders": stats.leaders.iter().map(reign_json).collect::<Vec<_>>(),
         "commits": stats.commits,
         "committed": stats.committed,
         "applied": applied.collect::<serde_json::Map<_, _>>(),

@@ -72,6 +72,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         bail!("cannot compare a trace from standard input; save it to a file first");
     }
     let target = output_path(&inputs, args.output.as_deref(), "html")?;
+
     let (page, verdicts, truncation) = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
@@ -80,23 +81,16 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
     };
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
+
     let display_path = target.display();
-    let verdict = match (verdicts.overall(), verdicts.failed().next()) {
-        (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
-        (_, Some(violation)) => format!("{} was violated", violation.rule.id),
-        (Overall::Pass, None) => match verdicts.not_checked().len() {
-            0 => "every rule held".to_owned(),
-            count => format!("no rule was violated, and {count} were not checked"),
-        },
-        (_, None) => "some rules could not be judged".to_owned(),
-    };
-    out.line(&format!("{display_path}: {} events, {verdict}", page.events))?;
+    out.line(&format!("{display_path}: {} events, {}", page.events, describe_verdicts(&verdicts)))?;
     if let Some(omitted_note) = omitted_events_note(&page) {
         out.paragraph("", &omitted_note)?;
     }
     if let Some(truncation) = &truncation {
         print_error(&format!("{}: {truncation}", args.files.join(" + ")));
     }
+
     if args.open {
         let opened = open::that_detached(&target);
         opened.with_context(|| format!("cannot start a browser; open {display_path} yourself"))?;
@@ -104,6 +98,18 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         out.line("Open it in a browser, or use --open.")?;
     }
     Ok(if truncation.is_some() { Status::Unknown } else { Status::Pass })
+}
+
+fn describe_verdicts(verdicts: &Verdicts) -> String {
+    match (verdicts.overall(), verdicts.failed().next()) {
+        (_, Some(violation)) if violation.rule.id == "run" => "the run failed".to_owned(),
+        (_, Some(violation)) => format!("{} was violated", violation.rule.id),
+        (Overall::Pass, None) => match verdicts.not_checked().len() {
+            0 => "every rule held".to_owned(),
+            count => format!("no rule was violated, and {count} were not checked"),
+        },
+        (_, None) => "some rules could not be judged".to_owned(),
+    }
 }
 
 /// Judges the trace, then reads it again for the page.
@@ -124,6 +130,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
             return Ok(build_history_page(trace.name(), &loaded, options, comparison));
         }
     };
+
     let mut judge = trace.judge(&header);
     let truncation = trace.for_each_record(|line, record| judge.push(line, record))?;
     for note in trace.notes.borrow().iter() {
@@ -137,6 +144,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
             violations.push(violation.clone());
         }
     }
+
     let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
     trace.for_each_with_outages(|record| view.push(record))?;
     Ok((view.page(&name_of_run(&args.files), truncation.as_deref()), verdicts, truncation))
@@ -177,8 +185,10 @@ fn omitted_events_note(page: &Page) -> Option<String> {
 }
 
 pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Status> {
-    let is_otlp = args.r#for == ExportFormat::Otlp;
-    let extension = if is_otlp { "otlp.json" } else { "shiviz.log" };
+    let extension = match args.r#for {
+        ExportFormat::Shiviz => "shiviz.log",
+        ExportFormat::Otlp => "otlp.json",
+    };
     let target = output_path(&args.files, args.output.as_deref(), extension)?;
     let opened = Trace::new(&args.files).and_then(|trace| Ok((trace.header()?, trace)));
     let (header, trace) = match opened {
@@ -188,13 +198,19 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
             return Ok(status);
         }
     };
-    if is_otlp {
-        return export_spans(Spans::of_run(&header.run), &trace, &target, out);
+
+    match args.r#for {
+        ExportFormat::Shiviz => export_shiviz(&trace, &target, out),
+        ExportFormat::Otlp => export_spans(Spans::of_run(&header.run), &trace, &target, out),
     }
+}
+
+fn export_shiviz(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
     let mut log =
-        BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
+        BufWriter::new(File::create(target).with_context(|| write_error_message(target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
-    let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
+    let mut shiviz = Shiviz::default();
+    let mut records = 0_u64;
     let read_result = trace.for_each_with_outages(|record| {
         if tracecheck::is_rule_declaration(&record) {
             return;
@@ -204,14 +220,15 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
             written = log.write_all(shiviz.record(&record).as_bytes());
         }
     });
-    written.and_then(|()| log.flush()).with_context(|| write_error_message(&target))?;
+    written.and_then(|()| log.flush()).with_context(|| write_error_message(target))?;
+
     out.line(&format!("{}: {records} events for ShiViz", target.display()))?;
     out.paragraph(
         "",
         "Open the file in ShiViz. Its first line contains the regular expression for parsing it:",
     )?;
     out.line(&format!("  {PARSER}"))?;
-    Ok(report_truncation(&trace, read_result))
+    Ok(report_truncation(trace, read_result))
 }
 
 fn export_spans(
@@ -258,6 +275,13 @@ fn write_error_message(target: &Path) -> String {
     format!("cannot write {}; choose another file with --output", target.display())
 }
 
+fn is_same_file(first: &Path, second: &Path) -> bool {
+    match (fs::canonicalize(first), fs::canonicalize(second)) {
+        (Ok(first), Ok(second)) => first == second,
+        _ => false,
+    }
+}
+
 /// Returns the output path, refusing to overwrite the trace itself.
 fn output_path(
     files: &[String],
@@ -268,7 +292,6 @@ fn output_path(
     let default_path =
         if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(extension);
     let target = output.map_or(default_path, Path::to_owned);
-    let is_same_file = |a: &Path, b: &Path| matches!((fs::canonicalize(a), fs::canonicalize(b)), (Ok(a), Ok(b)) if a == b);
     if let Some(file) =
         files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target))
     {

@@ -51,13 +51,7 @@ impl Event {
                 "is not a map such as {:process 0, :type :invoke, …}",
             ));
         }
-        let word = |name: &str| match map.get(name) {
-            Some(Edn::Keyword(word) | Edn::Word(word) | Edn::Text(word)) => {
-                Ok(word.trim().trim_start_matches(':').to_ascii_lowercase())
-            }
-            Some(_) => Err(LoadError::new(line, format!("has a :{name} that is not a word"))),
-            None => Err(LoadError::new(line, format!("has no :{name}"))),
-        };
+
         let process = match map.get("process") {
             Some(Edn::Keyword(word) | Edn::Word(word) | Edn::Text(word)) => word.clone(),
             Some(_) => {
@@ -71,17 +65,30 @@ impl Event {
         if is_nemesis(&process) {
             return Ok(None);
         }
-        let kind = word("type")?;
+
+        let kind = word(line, map, "type")?;
         let kind = Type::from_name(&kind).ok_or_else(|| {
             LoadError::new(
                 line,
                 format!("has an unknown :type `:{kind}`; expected :invoke, :ok, :fail or :info"),
             )
         })?;
+        let function = word(line, map, "f")?;
         let key = map.get("key").filter(|key| **key != Edn::Nil).cloned();
         let value = map.get("value").cloned();
         let time = map.get("time").and_then(parse_time);
-        Ok(Some(Event { process, kind, function: word("f")?, key, value, time }))
+        Ok(Some(Event { process, kind, function, key, value, time }))
+    }
+}
+
+/// Returns a map's field that must be a word, in lower case and without the colon.
+fn word(line: u64, map: &Edn, name: &str) -> Result<String, LoadError> {
+    match map.get(name) {
+        Some(Edn::Keyword(word) | Edn::Word(word) | Edn::Text(word)) => {
+            Ok(word.trim().trim_start_matches(':').to_ascii_lowercase())
+        }
+        Some(_) => Err(LoadError::new(line, format!("has a :{name} that is not a word"))),
+        None => Err(LoadError::new(line, format!("has no :{name}"))),
     }
 }
 

@@ -37,7 +37,9 @@ impl HistoryProperties {
     pub(super) fn add(&mut self, line: u64, event: &Event) {
         self.max_process = self.max_process.max(event.process.parse().ok());
         match (event.time, self.latest) {
-            (None, _) => _ = self.first_untimed.get_or_insert(line),
+            (None, _) => {
+                self.first_untimed.get_or_insert(line);
+            }
             (Some(time), Some((latest, earlier))) if time < latest => {
                 self.first_out_of_order.get_or_insert((line, earlier));
             }
@@ -168,34 +170,48 @@ impl Processes {
         })
     }
 
-    fn add(&mut self, line: u64, event: Event) -> Result<(), LoadError> {
-        let fail = |problem: String| LoadError::new(line, problem);
-        let process = self.process_number(&event.process);
-        let name = &event.process;
-        let (kind, function) = (event.kind, event.function);
-        let (key, value) = match (event.key, event.value) {
-            (None, Some(Edn::List(mut pair))) if self.independent && pair.len() == 2 => {
-                let value = pair.pop();
-                (pair.pop(), value)
-            }
-            other => other,
-        };
-        let key = key.as_ref().map(Edn::text);
-        if kind == Type::Invoke {
-            let key = key.unwrap_or_else(|| REGISTER.to_owned());
-            let call = parse_call(line, &function, key.clone(), value)?;
-            self.count += 1;
-            let operation = PendingOperation { function, key, number: self.count };
-            if self.pending.insert(process, operation).is_some() {
-                let problem = format!(
-                    "invokes an operation on process {name}, whose previous operation is still \
-                     pending"
-                );
-                return Err(fail(problem));
-            }
-            let result = self.history.invoke(process, self.count, &call, line);
-            return result.map_err(|error| LoadError::from_history_error(line, &error));
+    fn add(&mut self, line: u64, mut event: Event) -> Result<(), LoadError> {
+        // In a history of independent keys, the value is `[key value]`.
+        if self.independent
+            && event.key.is_none()
+            && let Some(Edn::List(pair)) = &mut event.value
+            && pair.len() == 2
+        {
+            let value = pair.pop();
+            event.key = pair.pop();
+            event.value = value;
         }
+
+        let process = self.process_number(&event.process);
+        if event.kind == Type::Invoke {
+            self.invoke(line, process, event)
+        } else {
+            self.complete(line, process, event)
+        }
+    }
+
+    fn invoke(&mut self, line: u64, process: u64, event: Event) -> Result<(), LoadError> {
+        let Event { process: name, function, key, value, .. } = event;
+        let key = key.as_ref().map_or_else(|| REGISTER.to_owned(), Edn::text);
+        let call = parse_call(line, &function, key.clone(), value)?;
+
+        self.count += 1;
+        let operation = PendingOperation { function, key, number: self.count };
+        if self.pending.insert(process, operation).is_some() {
+            let problem = format!(
+                "invokes an operation on process {name}, whose previous operation is still pending"
+            );
+            return Err(LoadError::new(line, problem));
+        }
+        let result = self.history.invoke(process, self.count, &call, line);
+        result.map_err(|error| LoadError::from_history_error(line, &error))
+    }
+
+    fn complete(&mut self, line: u64, process: u64, event: Event) -> Result<(), LoadError> {
+        let Event { process: name, kind, function, key, value, .. } = event;
+        let key = key.as_ref().map(Edn::text);
+        let fail = |problem: String| LoadError::new(line, problem);
+
         let Some(invocation) = self.pending.remove(&process) else {
             let problem = format!(
                 "completes an operation on process {name}, which has no pending operation; check \
@@ -210,6 +226,7 @@ impl Processes {
                  :{invoked_function}"
             )));
         }
+
         let outcome = match kind {
             Type::Fail => KvOutcome::Failed {},
             Type::Info | Type::Invoke => KvOutcome::Unknown {},
