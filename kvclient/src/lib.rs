@@ -1,5 +1,20 @@
 //! The client of the key/value service, and the protocol between clients and servers.
 //!
+//! ```
+//! use kvclient::{KvClient, KvError};
+//!
+//! // Increments a counter that other clients may be incrementing too.
+//! async fn increment(client: &mut KvClient, key: &str) -> Result<u64, KvError> {
+//!     loop {
+//!         let old = client.get(key).await?;
+//!         let new = old.parse::<u64>().unwrap_or(0) + 1;
+//!         if client.cas(key, &old, &new.to_string()).await? {
+//!             return Ok(new);
+//!         }
+//!     }
+//! }
+//! ```
+//!
 //! Programs use [`KvClient`]. It is built on the clerk, which students write and which retries an
 //! operation until a server responds. Servers also use [`protocol`] and [`remote`].
 //!

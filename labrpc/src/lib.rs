@@ -1,5 +1,22 @@
 //! A node's interface to its environment: remote calls, time, randomness, a disk, and a recorder.
 //!
+//! ```
+//! use labrpc::real::{self, HostOptions, RealHost};
+//! use labrpc::{Host, schema::Node};
+//! use std::time::Duration;
+//!
+//! // The same function runs in a simulation, where the seed decides how long it waits.
+//! async fn back_off(host: &dyn Host) {
+//!     let pause = Duration::from_millis(host.draw(10..=20));
+//!     host.sleep_until(host.now() + pause).await;
+//! }
+//!
+//! let host = RealHost::without_disk(Node::Client(1), 1, HostOptions::default(), false)?;
+//! real::run(back_off(&*host))?;
+//! assert!(host.now() >= Duration::from_millis(10));
+//! # Ok::<(), std::io::Error>(())
+//! ```
+//!
 //! This crate defines the interfaces ([`Host`], [`End`], [`Disk`], [`Recorder`]) and their real
 //! implementations: calls over TCP ([`tcp`]), clock and files ([`real`]). The simulation lives in
 //! `labrpc-sim`, which is not a dependency of this crate.

@@ -1,5 +1,18 @@
 //! Raft: a pure core that follows the paper, and a driver that runs it in a simulation or over TCP.
 //!
+//! ```
+//! use raft::core::{Config, Core, Durability, Effect, Input, Role, Saved, Server, Timer};
+//!
+//! let config = Config::new([Server(1), Server(2), Server(3)], Durability::Real);
+//! let (mut core, _) = Core::restore(Server(1), config, Saved::default());
+//!
+//! // The core has no clock and no network: a timeout is an input, and a message is an effect.
+//! let mut effects = Vec::new();
+//! core.step(Input::Timer(Timer::Election), &mut effects);
+//! assert_eq!(core.state().role, Role::PreCandidate);
+//! assert!(effects.iter().any(|effect| matches!(effect, Effect::Send { to: Server(2), .. })));
+//! ```
+//!
 //! [`core`] contains the algorithm, a state machine without I/O. Students write most of it.
 //! [`Raft`] is a running server: its driver passes inputs to the core, writes to the disk, sends
 //! messages and records trace events.

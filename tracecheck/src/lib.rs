@@ -1,5 +1,17 @@
 //! Judges, reads and displays traces.
 //!
+//! ```
+//! use tracecheck::{Overall, Verdict, judge_text, rule};
+//!
+//! // A trace is JSON Lines. Each rule comes with one that violates it.
+//! let trace = rule("E4").expect("the rule exists").example;
+//!
+//! let (_header, verdicts) = judge_text(trace)?;
+//! assert_eq!(verdicts.overall(), Overall::Fail);
+//! assert!(matches!(verdicts.get("E4"), Some(Verdict::Fail(_))));
+//! # Ok::<(), tracecheck::read::ReadError>(())
+//! ```
+//!
 //! [`Judge`] checks which Raft rules held in a run, and receives records one at a time inside a
 //! test; [`Offline`] reads them from a file. Both are in the crate [`tracecheck_judge`], together
 //! with the rules.
