@@ -6,7 +6,7 @@
 use crate::cli::DiffArguments;
 use crate::delivery::text;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::record::{PartResult, Status, TestResult, format_points};
+use crate::grades::record::{PartResult, Points, Status, TestResult, format_points};
 use crate::grades::store::Store;
 use crate::grades::summary;
 use labs::error::CliError;
@@ -32,11 +32,9 @@ pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
 /// Describes every changed grade and the reasons for the change. Also returns whether any grade
 /// dropped.
 pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
-    fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
-        rows.iter().map(|row| (&row.member.id, row)).collect()
-    }
     let old = rows_by_id(old);
     let new = rows_by_id(new);
+
     let mut out = String::new();
     let mut lower_count = 0;
     let mut unchanged_count = 0;
@@ -59,6 +57,7 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
             }
         }
     }
+
     let verdict = if lower_count == 0 {
         "no grade is lower".to_owned()
     } else {
@@ -67,6 +66,10 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     let separator = if out.is_empty() { "" } else { "\n" };
     let _ = writeln!(out, "{separator}{unchanged_count} of {} unchanged; {verdict}.", old.len());
     (out, lower_count > 0)
+}
+
+fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
+    rows.iter().map(|row| (&row.member.id, row)).collect()
 }
 
 /// Prints the grades, and the changes since `before`.
@@ -84,29 +87,23 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     let mut out = String::new();
     for old in before {
         let Some(new) = after.iter().find(|new| new.member.id == old.member.id) else {
-            let points = format_points(old.points("").points);
+            let points = format_points(old.total().points);
             let _ =
                 writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
             continue;
         };
-        let part_names = || old.student.parts.keys().chain(new.student.parts.keys());
-        // A part also counts as changed if it was ungraded and now scores zero.
-        let is_changed = |part: &str| {
-            let [old, new] = [old, new].map(|row| row.points(part));
-            differs(old.points, new.points) || differs(old.ungraded, new.ungraded)
-        };
-        let Some((text, _)) = student_changes(old, new)
-            .filter(|_| is_changed("") || part_names().any(|part| is_changed(part)))
-        else {
+        if !has_different_points(old, new) {
             continue;
-        };
+        }
+        let Some((text, _)) = student_changes(old, new) else { continue };
+
+        // The first line has the totals.
         let lines: Vec<&str> = text.lines().collect();
         for line in lines.iter().take(1 + MAX_REASONS) {
             let _ = writeln!(out, "{line}");
         }
-        if let Some(omitted_count) =
-            lines.len().checked_sub(1 + MAX_REASONS).filter(|omitted_count| *omitted_count > 0)
-        {
+        let omitted_count = lines.len().saturating_sub(1 + MAX_REASONS);
+        if omitted_count > 0 {
             let _ = writeln!(
                 out,
                 "      and {omitted_count} more reasons; see `cargo grade show {}`",
@@ -114,6 +111,7 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
             );
         }
     }
+
     if out.is_empty() {
         "No points changed since the last run.\n".to_owned()
     } else {
@@ -121,79 +119,119 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     }
 }
 
+/// Returns whether the total or the points of any part differ. A part also counts as changed if it
+/// was ungraded and now scores zero.
+fn has_different_points(old: &Row, new: &Row) -> bool {
+    let parts = old.student.parts.keys().chain(new.student.parts.keys());
+    let mut pairs = vec![(old.total(), new.total())];
+    pairs.extend(parts.map(|part| (old.points(part), new.points(part))));
+    pairs
+        .iter()
+        .any(|(old, new)| differs(old.points, new.points) || differs(old.ungraded, new.ungraded))
+}
+
 /// Describes what changed for one student, and returns whether a grade dropped.
 fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
-    let mut reasons = String::new();
-    let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
-    if let (true, Some(new)) = (old != new, new) {
-        let old = old.unwrap_or("nothing");
-        let _ =
-            writeln!(reasons, "      the submission that counts is now {new}, previously {old}");
-    }
-    for (name, part) in &after.student.parts {
-        let Some(previous) = before.student.parts.get(name) else {
-            let _ = writeln!(reasons, "      {name} was not graded before");
-            continue;
-        };
-        if differs(after.student.points(name).points, before.student.points(name).points) {
-            reasons.push_str(&condition_changes(previous, part));
-        }
-        for result in &part.results {
-            let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
-            reasons.push_str(&test_change(earlier, result).unwrap_or_default());
-        }
-        let still_exists =
-            |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
-        for removed in previous.results.iter().filter(|earlier| !still_exists(earlier)) {
-            let _ = writeln!(reasons, "      {}: this test no longer exists", removed.test);
-        }
-        let [old, new] = [previous, part].map(|part| part.scored(name).ceiling_message());
-        if old != new {
-            let text = new.unwrap_or_else(|| format!("{name} is no longer limited."));
-            let _ = writeln!(reasons, "      {text}");
-        }
-    }
     let parts: BTreeSet<&String> =
         before.student.parts.keys().chain(after.student.parts.keys()).collect();
+
+    let mut reasons = Vec::new();
+    if let Some(new) = &after.member.submission
+        && before.member.submission != after.member.submission
+    {
+        let old = before.member.submission.as_deref().unwrap_or("nothing");
+        reasons.push(format!("the submission that counts is now {new}, previously {old}"));
+    }
+    for name in after.student.parts.keys() {
+        reasons.extend(result_changes(name, before, after));
+    }
     for name in &parts {
         if !after.student.parts.contains_key(*name) {
-            let _ = writeln!(reasons, "      {name} was graded before, but not now");
+            reasons.push(format!("{name} was graded before, but not now"));
         }
-        let [old, new] = [before, after].map(|row| row.late.get(*name).copied().unwrap_or(0.0));
-        if differs(old, new) {
-            let [old, new] = [old, new].map(format_points);
-            let _ =
-                writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
-        }
+        reasons.extend(penalty_change(name, before, after));
     }
-    for (row, other, qualifier) in [(before, after, "no longer "), (after, before, "")] {
-        for adjustment in
-            row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
-        {
-            let _ = writeln!(
-                reasons,
-                "      {qualifier}{} for {}: {}",
-                adjustment.signed_points(),
-                adjustment.part,
-                adjustment.reason
-            );
-        }
-    }
+    reasons.extend(adjustments_only_in(before, after).map(|text| format!("no longer {text}")));
+    reasons.extend(adjustments_only_in(after, before));
     if reasons.is_empty() {
-        if !differs(before.points("").points, after.points("").points) {
+        if !differs(before.total().points, after.total().points) {
             return None;
         }
-        reasons.push_str("      The course's grading rules have changed.\n");
+        reasons.push("The course's grading rules have changed.".to_owned());
     }
+
     // Flags a part whose points dropped even if newly graded parts raise the total. Points that are
     // now ungraded are not lost yet, but need attention.
-    let has_dropped =
-        |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
-    let is_lower = has_dropped("") || parts.iter().any(|name| has_dropped(name));
+    let is_lower = has_dropped(before.total(), after.total())
+        || parts.iter().any(|name| has_dropped(before.points(name), after.points(name)));
+
     let mark = if is_lower { "!" } else { " " };
-    let [old, new] = [before, after].map(|row| row.points("").format_short());
     let name = text::single_line(&after.member.display_name());
-    Some((format!("{mark} {name}: {old} → {new}\n{reasons}"), is_lower))
+    let old = before.total().format_short();
+    let new = after.total().format_short();
+    let mut out = format!("{mark} {name}: {old} → {new}\n");
+    for reason in reasons {
+        let _ = writeln!(out, "      {reason}");
+    }
+    Some((out, is_lower))
+}
+
+/// Describes how the results of a part changed. `after` must have results for it.
+fn result_changes(name: &str, before: &Row, after: &Row) -> Vec<String> {
+    let part = &after.student.parts[name];
+    let Some(previous) = before.student.parts.get(name) else {
+        return vec![format!("{name} was not graded before")];
+    };
+
+    let mut reasons = Vec::new();
+    if differs(after.student.points(name).points, before.student.points(name).points) {
+        reasons.extend(condition_changes(previous, part));
+    }
+
+    for result in &part.results {
+        let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
+        if let Some(change) = test_change(earlier, result) {
+            reasons.push(format!("{}: {change}", result.test));
+        }
+    }
+    for earlier in &previous.results {
+        if !part.results.iter().any(|result| result.test == earlier.test) {
+            reasons.push(format!("{}: this test no longer exists", earlier.test));
+        }
+    }
+
+    let ceiling = part.scored(name).ceiling_message();
+    if ceiling != previous.scored(name).ceiling_message() {
+        reasons.push(ceiling.unwrap_or_else(|| format!("{name} is no longer limited.")));
+    }
+    reasons
+}
+
+/// Describes how the late penalty of a part changed.
+fn penalty_change(name: &str, before: &Row, after: &Row) -> Option<String> {
+    let old = before.late.get(name).copied().unwrap_or(0.0);
+    let new = after.late.get(name).copied().unwrap_or(0.0);
+    if !differs(old, new) {
+        return None;
+    }
+    Some(format!(
+        "{name}: the late penalty is {} points; it was {}",
+        format_points(new),
+        format_points(old)
+    ))
+}
+
+/// Describes each adjustment that `row` has and `other` does not.
+fn adjustments_only_in(row: &Row, other: &Row) -> impl Iterator<Item = String> {
+    row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment)).map(
+        |adjustment| {
+            format!("{} for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
+        },
+    )
+}
+
+fn has_dropped(before: Points, after: Points) -> bool {
+    after.points < before.points - MIN_DIFFERENCE
 }
 
 /// Returns whether points differ by more than a rounding error.
@@ -203,43 +241,49 @@ fn differs(left: f64, right: f64) -> bool {
 
 /// Describes how a test's contribution to the grade has changed.
 fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
-    let status_label = |status| match status {
-        Status::Passed => "passed",
-        Status::Failed => "failed",
-        Status::NotGraded => "not graded",
+    let status = status_label(after.status);
+    let Some(before) = before else {
+        return Some(format!("new test, {status}{}", reason_suffix(after)));
     };
-    let format_line = |change: String| Some(format!("      {}: {change}\n", after.test));
-    let reason = |result: &TestResult| match &result.reason {
-        Some(reason) => format!(" ({})", text::single_line(reason)),
-        None => String::new(),
-    };
-    match before {
-        None => format_line(format!("new test, {}{}", status_label(after.status), reason(after))),
-        Some(before) if before.status != after.status => {
-            let reason =
-                if after.status == Status::Passed { reason(before) } else { reason(after) };
-            format_line(format!(
-                "{} → {}{reason}",
-                status_label(before.status),
-                status_label(after.status)
-            ))
-        }
-        Some(before) if before.worth != after.worth => format_line(format!(
+
+    if before.status != after.status {
+        let unsuccessful = if after.status == Status::Passed { before } else { after };
+        Some(format!("{} → {status}{}", status_label(before.status), reason_suffix(unsuccessful)))
+    } else if before.worth != after.worth {
+        Some(format!(
             "now worth {} points, previously {}",
             format_points(after.worth),
             format_points(before.worth)
-        )),
-        Some(before) if differs(before.score(), after.score()) => format_line(format!(
+        ))
+    } else if differs(before.score(), after.score()) {
+        Some(format!(
             "now deducts {}, previously {}",
             labs::points::count_points(after.deduction),
             format_points(before.deduction)
-        )),
-        Some(_) => None,
+        ))
+    } else {
+        None
+    }
+}
+
+fn status_label(status: Status) -> &'static str {
+    match status {
+        Status::Passed => "passed",
+        Status::Failed => "failed",
+        Status::NotGraded => "not graded",
+    }
+}
+
+/// Returns the reason for a result in parentheses, or nothing if it has none.
+fn reason_suffix(result: &TestResult) -> String {
+    match &result.reason {
+        Some(reason) => format!(" ({})", text::single_line(reason)),
+        None => String::new(),
     }
 }
 
 /// Describes how the conditions of the two runs differed.
-fn condition_changes(before: &PartResult, after: &PartResult) -> String {
+fn condition_changes(before: &PartResult, after: &PartResult) -> Option<String> {
     let (old, new) = (&before.conditions.compiler, &after.conditions.compiler);
     let compiler_change = format!("the compiler changed from {old} to {new}");
     let differences = [
@@ -253,11 +297,11 @@ fn condition_changes(before: &PartResult, after: &PartResult) -> String {
         (before.conditions.sandbox != after.conditions.sandbox, "the sandbox was different"),
         (!old.is_empty() && !new.is_empty() && old != new, &compiler_change),
     ];
+
     let changes: Vec<&str> =
-        differences.iter().filter_map(|(differs, text)| differs.then_some(*text)).collect();
+        differences.iter().filter(|(differs, _)| *differs).map(|(_, text)| *text).collect();
     if changes.is_empty() {
-        String::new()
-    } else {
-        format!("      Differences between the runs: {}.\n", changes.join(", "))
+        return None;
     }
+    Some(format!("Differences between the runs: {}.", changes.join(", ")))
 }

@@ -8,6 +8,8 @@ use crate::grades::record::lab;
 use crate::intake::{self, ClassContents, History, Platform, Submission};
 use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use labs::files::Files;
 use labs::student_files::StudentFiles;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -25,20 +27,18 @@ pub fn print(
     for rule in &describe_rules(rubric) {
         say!("{rule}");
     }
-    let row_for = |student: MatchedStudent| {
-        let submission = contents
-            .submissions
-            .iter()
-            .find(|other| Some(&other.id) == student.submission.as_ref())?;
+
+    let mut rows = Vec::new();
+    for student in with_unlisted(matches, &contents.submissions) {
+        let Some(submission) = submission_of(&student, contents) else { continue };
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
         for part in parts {
             member.record_submission(part, &student.person, submission, rubric);
         }
         member.localize_flags(rubric);
-        Some(Row { member, ..Row::default() })
-    };
-    let rows =
-        with_unlisted(matches, &contents.submissions).into_iter().filter_map(row_for).collect();
+        rows.push(Row { member, ..Row::default() });
+    }
+
     let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
     for note in [gradebook.time_notes(), gradebook.flag_notes()].concat() {
         note!("{note}");
@@ -58,24 +58,28 @@ pub fn table(
     for unlisted in &mut students[matches.people.len()..] {
         unlisted.person.id = "?".to_owned();
     }
-    let label = |student: &MatchedStudent| {
-        one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
-    };
-    let to_row = |student: &MatchedStudent| {
-        let submission = contents
-            .submissions
-            .iter()
-            .find(|other| Some(&other.id) == student.submission.as_ref());
-        let description = match submission {
+
+    let mut rows = Vec::new();
+    for student in &students {
+        let label = one_line(format!("{}  {}", student.person.id, student.person.name).trim_end());
+        let description = match submission_of(student, contents) {
             None => "nothing".to_owned(),
             Some(submission) => {
                 describe(submission, student_files, rubric)
                     + &describe_deadlines(&student.person, submission, student_files, rubric, parts)
             }
         };
-        [label(student), description]
-    };
-    raftlab_table::render(&[raftlab_table::LEFT], &Vec::from_iter(students.iter().map(to_row)))
+        rows.push([label, description]);
+    }
+    raftlab_table::render(&[raftlab_table::LEFT], &rows)
+}
+
+fn submission_of<'a>(
+    student: &MatchedStudent,
+    contents: &'a ClassContents,
+) -> Option<&'a Submission> {
+    let id = student.submission.as_ref()?;
+    contents.submissions.iter().find(|submission| submission.id == *id)
 }
 
 /// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per
@@ -85,31 +89,27 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     for (part, deadline) in &rubric.deadlines {
         parts.entry(*deadline).or_default().push(part);
     }
-    let zone = rubric.time_zone();
-    let deadline = |(time, parts): (Timestamp, Vec<&str>)| {
-        let time =
-            time.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %:z").to_string();
-        format!("deadline of {}: {time}", parts.join(", "))
-    };
-    let late = rubric.late.map(|rule| format!("late: {}", String::from(rule)));
-    let grace = (!rubric.grace.is_zero())
-        .then(|| format!("grace period after each deadline: {:#}", rubric.grace));
-    let days = rubric.late_days.map(|days| format!("late days per term: {days}"));
-    let limit = rubric.late_days_per_deadline.map(|days| format!("late days per deadline: {days}"));
-    let last_day = rubric.last_day.map(|day| format!("last day: {day}"));
-    let teams = rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}"));
-    let seeds = rubric.seeds.map(|seeds| format!("seeds per test: {seeds}"));
-    parts
-        .into_iter()
-        .map(deadline)
-        .chain(grace)
-        .chain(late)
-        .chain(days)
-        .chain(limit)
-        .chain(last_day)
-        .chain(teams)
-        .chain(seeds)
-        .collect()
+
+    let mut lines = Vec::new();
+    for (time, parts) in parts {
+        let time = time
+            .to_zoned_datetime(rubric.time_zone())
+            .strftime("%Y-%m-%d %H:%M:%S %:z")
+            .to_string();
+        lines.push(format!("deadline of {}: {time}", parts.join(", ")));
+    }
+    if !rubric.grace.is_zero() {
+        lines.push(format!("grace period after each deadline: {:#}", rubric.grace));
+    }
+    lines.extend(rubric.late.map(|rule| format!("late: {}", String::from(rule))));
+    lines.extend(rubric.late_days.map(|days| format!("late days per term: {days}")));
+    lines.extend(
+        rubric.late_days_per_deadline.map(|days| format!("late days per deadline: {days}")),
+    );
+    lines.extend(rubric.last_day.map(|day| format!("last day: {day}")));
+    lines.extend(rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}")));
+    lines.extend(rubric.seeds.map(|seeds| format!("seeds per test: {seeds}")));
+    lines
 }
 
 /// Describes a submission: its name, time and contents.
@@ -142,55 +142,78 @@ fn describe_deadlines(
             groups.entry((due, deadline)).or_default().push(part);
         }
     }
+
     let zone = rubric.time_zone();
     let history = OnceCell::new();
-    // The files of the last commit before a deadline.
-    let last_on_time_version = |due| {
-        let history =
-            history.get_or_init(|| History::for_submission(submission, student_files)).as_ref()?;
-        let last_commit =
-            history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
-        Some((
-            history.files(last_commit.commit.as_ref()?, student_files)?.files,
-            format_time(&zone, last_commit.time),
-        ))
-    };
     let mut text = String::new();
     for ((due, deadline), group) in &groups {
-        let is_whole_lab = |name: &str| {
-            parts.iter().all(|part| lab(part) != name || group.contains(&part.as_str()))
-        };
-        let mut names: Vec<&str> = group
-            .iter()
-            .map(|part| if is_whole_lab(lab(part)) { lab(part) } else { part })
-            .collect();
-        names.dedup();
-        let names = if group.len() == parts.len() { String::new() } else { names.join(", ") + " " };
+        let names = group_prefix(group, parts);
         let extension_note = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
-        let verdict = match submission.submitted_at.map(|time| days_late(&zone, *due, time)) {
-            None if submission.marked_late => "late by an unknown time".to_owned(),
-            None if submission.platform == Platform::Canvas => {
-                "on time according to Canvas".to_owned()
-            }
-            None => "no time known".to_owned(),
-            Some(0) => "on time".to_owned(),
-            Some(days) => {
-                let late = format!("{days} day{} late", if days == 1 { "" } else { "s" });
-                match last_on_time_version(*due) {
-                    Some((files, time))
-                        if files == intake::extract(submission, student_files).files =>
-                    {
-                        format!("on time, unchanged since the commit of {time}")
-                    }
-                    Some((_, time)) => format!("{late}, unless the commit of {time} earns as much"),
-                    None => late,
-                }
-            }
-        };
+        let verdict = describe_lateness(submission, *due, &zone, student_files, &history);
         text += &format!("; {names}due {}{extension_note}: {verdict}", format_time(&zone, *due));
     }
-    text + &person
-        .late_days
-        .map(|days| format!("; {days} late days for the term"))
-        .unwrap_or_default()
+    if let Some(days) = person.late_days {
+        text += &format!("; {days} late days for the term");
+    }
+    text
+}
+
+/// Names the labs and parts in a group, followed by a space. Returns nothing if the group contains
+/// all `parts`.
+fn group_prefix(group: &[&str], parts: &[String]) -> String {
+    if group.len() == parts.len() {
+        return String::new();
+    }
+
+    let mut names = Vec::new();
+    for &part in group {
+        let is_whole_lab =
+            parts.iter().all(|other| lab(other) != lab(part) || group.contains(&other.as_str()));
+        names.push(if is_whole_lab { lab(part) } else { part });
+    }
+    names.dedup();
+    names.join(", ") + " "
+}
+
+/// Says whether a submission meets a deadline. Its `history` is read only if it is late.
+fn describe_lateness(
+    submission: &Submission,
+    due: Timestamp,
+    zone: &TimeZone,
+    student_files: &StudentFiles,
+    history: &OnceCell<Option<History>>,
+) -> String {
+    let late = match submission.submitted_at.map(|time| days_late(zone, due, time)) {
+        None if submission.marked_late => return "late by an unknown time".to_owned(),
+        None if submission.platform == Platform::Canvas => {
+            return "on time according to Canvas".to_owned();
+        }
+        None => return "no time known".to_owned(),
+        Some(0) => return "on time".to_owned(),
+        Some(1) => "1 day late".to_owned(),
+        Some(days) => format!("{days} days late"),
+    };
+
+    let history = history.get_or_init(|| History::for_submission(submission, student_files));
+    let on_time =
+        history.as_ref().and_then(|history| last_version_before(history, due, student_files));
+    let Some((files, time)) = on_time else { return late };
+
+    let time = format_time(zone, time);
+    if files == intake::extract(submission, student_files).files {
+        format!("on time, unchanged since the commit of {time}")
+    } else {
+        format!("{late}, unless the commit of {time} earns as much")
+    }
+}
+
+/// Returns the files and the time of the last commit before a deadline.
+fn last_version_before(
+    history: &History,
+    due: Timestamp,
+    student_files: &StudentFiles,
+) -> Option<(Files, Timestamp)> {
+    let commit = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
+    let extracted = history.files(commit.commit.as_ref()?, student_files)?;
+    Some((extracted.files, commit.time))
 }

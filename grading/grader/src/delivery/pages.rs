@@ -49,17 +49,21 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
 
 /// Returns the pages in the order of the rows.
 fn pages(store: &Store, gradebook: &Gradebook) -> Result<Vec<Vec<u8>>, CliError> {
-    let read = |name: String| {
+    let mut pages = Vec::new();
+    for name in summary::page_names(&gradebook.rows) {
         let path = store.path.join(summary::PAGES_DIR).join(name);
-        std::fs::read(&path)
-            .map_err(|error| CliError::failed(format!("cannot read {}: {error}", path.display())))
-    };
-    summary::page_names(&gradebook.rows).into_iter().map(read).collect()
+        let page = std::fs::read(&path).map_err(|error| {
+            CliError::failed(format!("cannot read {}: {error}", path.display()))
+        })?;
+        pages.push(page);
+    }
+    Ok(pages)
 }
 
 /// Prints notes about what the pages do not show.
 fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
     summary::warn(gradebook);
+
     let published = seeds::published(store)?;
     let parts = gradebook.rows.iter().flat_map(|row| &row.student.parts);
     let secret =
@@ -72,6 +76,7 @@ fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
             secret.into_iter().collect::<Vec<_>>().join(", ")
         );
     }
+
     let ungraded: Vec<String> = gradebook
         .rows
         .iter()
@@ -91,30 +96,24 @@ fn write_folder(
     folder: &Path,
 ) -> Result<ExitCode, CliError> {
     ensure_empty(folder, "Choose a different folder with --out")?;
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    let write_error = |error: &dyn std::fmt::Display| {
-        CliError::failed(format!("cannot write {INDEX_FILE}: {error}"))
-    };
-    writer.write_record(["email", "name", "file"]).map_err(|error| write_error(&error))?;
-    let mut files = Files::new();
-    let mut without_email = Vec::new();
-    for ((row, name), page) in
-        gradebook.rows.iter().zip(summary::page_names(&gradebook.rows)).zip(pages)
-    {
-        let member = &row.member;
-        if member.email.is_empty() {
-            without_email.push(member.display_name());
-        }
-        let cells =
-            [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
-        writer.write_record(&cells).map_err(|error| write_error(&error))?;
-        files.insert(name, page);
-    }
+
+    let names = summary::page_names(&gradebook.rows);
+    let index = index_csv(&gradebook.rows, &names)
+        .map_err(|error| CliError::failed(format!("cannot write {INDEX_FILE}: {error}")))?;
+    let mut files: Files = names.into_iter().zip(pages).collect();
     let count = files.len();
-    files.insert(INDEX_FILE.to_owned(), writer.into_inner().map_err(|error| write_error(&error))?);
+    files.insert(INDEX_FILE.to_owned(), index);
+
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::write(&files, folder)?;
+
+    let without_email: Vec<String> = gradebook
+        .rows
+        .iter()
+        .filter(|row| row.member.email.is_empty())
+        .map(|row| row.member.display_name())
+        .collect();
     if !without_email.is_empty() {
         note!("no email address for {}. Add addresses to the class list", without_email.join(", "));
     }
@@ -124,6 +123,20 @@ fn write_folder(
         folder.display()
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the contents of [`INDEX_FILE`]. `names` are the file names of the rows' pages.
+fn index_csv(rows: &[Row], names: &[String]) -> anyhow::Result<Vec<u8>> {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    writer.write_record(["email", "name", "file"])?;
+    for (Row { member, .. }, name) in rows.iter().zip(names) {
+        writer.write_record([
+            escape_formula(&member.email),
+            escape_formula(member.name_or_id()),
+            name.clone(),
+        ])?;
+    }
+    Ok(writer.into_inner()?)
 }
 
 /// Writes an archive that can be uploaded to the platform. `student_rows` contains the rows as
@@ -136,8 +149,9 @@ fn write_upload_archive(
 ) -> Result<ExitCode, CliError> {
     let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
+
     let mut archive = Files::new();
-    let mut platforms = BTreeSet::new();
+    let mut instructions = BTreeSet::new();
     let mut recipients = BTreeSet::new();
     for submission in submissions {
         let Some(path) = submission.feedback_path() else { continue };
@@ -145,16 +159,7 @@ fn write_upload_archive(
         let Some(page) = page_for(gradebook, student_rows, &readers) else { continue };
         recipients.extend(readers);
         archive.insert(path, page);
-        platforms.insert(match submission.platform {
-            Platform::Moodle => {
-                "In Moodle, open the assignment's Submissions and choose Upload multiple feedback \
-                 files in a zip."
-            }
-            _ => {
-                "In Canvas, open the assignment and choose Re-Upload Submissions, which appears \
-                 after you have downloaded the submissions."
-            }
-        });
+        instructions.insert(upload_instructions(submission.platform));
     }
     if archive.is_empty() {
         return Err(CliError::usage(
@@ -163,15 +168,33 @@ fn write_upload_archive(
              class",
         ));
     }
+
     bundle::write(&archive, path)
         .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
-    let has_work = |index: &usize| {
-        gradebook.rows[*index].member.submission.is_some() && !recipients.contains(index)
-    };
-    let without_page: Vec<String> = (0..gradebook.rows.len())
-        .filter(has_work)
-        .map(|index| gradebook.rows[index].member.display_name())
-        .collect();
+    warn_about_missing_pages(gradebook, &recipients);
+    let instructions: Vec<&str> = instructions.into_iter().collect();
+    say!("{} contains {} pages.\n\n{}", path.display(), archive.len(), instructions.join("\n"));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn upload_instructions(platform: Platform) -> &'static str {
+    if platform == Platform::Moodle {
+        "In Moodle, open the assignment's Submissions and choose Upload multiple feedback files in \
+         a zip."
+    } else {
+        "In Canvas, open the assignment and choose Re-Upload Submissions, which appears after you \
+         have downloaded the submissions."
+    }
+}
+
+/// Names the students who have handed in work, but whose rows are not among the `recipients`.
+fn warn_about_missing_pages(gradebook: &Gradebook, recipients: &BTreeSet<usize>) {
+    let mut without_page = Vec::new();
+    for (index, row) in gradebook.rows.iter().enumerate() {
+        if row.member.submission.is_some() && !recipients.contains(&index) {
+            without_page.push(row.member.display_name());
+        }
+    }
     if !without_page.is_empty() {
         note!(
             "no submission in this class belongs to {}, so the archive has no page for them. To \
@@ -179,9 +202,6 @@ fn write_upload_archive(
             without_page.join(", ")
         );
     }
-    let instructions: Vec<&str> = platforms.into_iter().collect();
-    say!("{} contains {} pages.\n\n{}", path.display(), archive.len(), instructions.join("\n"));
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Returns who can read a page attached to this submission: one student, or the whole group in the

@@ -99,16 +99,13 @@ fn candidates<'a>(
     else {
         return candidates;
     };
-    for Attempt { submitted, results } in
-        attempts.iter().rev().filter(|attempt| attempt.submitted.time < last.time)
-    {
-        let Some(result) = results
-            .parts
-            .get(part)
-            .filter(|result| result.conditions.seeds == newest.conditions.seeds)
-        else {
+
+    for Attempt { submitted, results } in attempts.iter().rev() {
+        let Some(result) = results.parts.get(part) else { continue };
+        if submitted.time >= last.time || result.conditions.seeds != newest.conditions.seeds {
             continue;
-        };
+        }
+
         // A ceiling depends on the other parts.
         let mut candidate_student = student.clone();
         candidate_student.parts.insert(part.to_owned(), result.clone());
@@ -123,6 +120,31 @@ fn candidates<'a>(
     candidates
 }
 
+/// Like [`candidates`], but work from after the last day earns nothing and uses no late days.
+fn scored_candidates<'a>(
+    part: &str,
+    member: &Member,
+    student: &Student,
+    attempts: &'a BTreeMap<String, Vec<Attempt>>,
+    rubric: &Rubric,
+) -> Vec<Candidate<'a>> {
+    let own_attempts = member.submission_for(part).and_then(|id| attempts.get(id));
+    let own_attempts = own_attempts.map(Vec::as_slice).unwrap_or_default();
+
+    let mut candidates = candidates(part, member, student, own_attempts, rubric);
+    for candidate in &mut candidates {
+        let time = candidate.earlier.map(|(submitted, _)| submitted.time);
+        if !is_accepted(member, part, time, rubric) {
+            candidate.days_late = 0;
+            candidate.points = Points::default();
+        }
+    }
+    candidates
+}
+
+/// The parts that share a deadline, each with its candidates.
+type Lab<'a> = Vec<(&'a String, Vec<Candidate<'a>>)>;
+
 /// The candidates that have been chosen for some labs.
 #[derive(Clone, Default)]
 struct Plan {
@@ -133,43 +155,72 @@ struct Plan {
 }
 
 impl Plan {
+    fn total(&self) -> f64 {
+        self.values.iter().sum()
+    }
+
     /// If the totals are equal, earlier labs keep their points.
     fn is_better_than(&self, other: &Plan) -> bool {
-        let total_of = |plan: &Plan| plan.values.iter().sum::<f64>();
-        let values = self.values.iter().copied().zip(other.values.iter().copied());
-        let mut pairs = [(total_of(self), total_of(other))].into_iter().chain(values);
-        pairs
-            .find(|(left, right)| (left - right).abs() > EPSILON)
-            .is_some_and(|(left, right)| left > right)
+        if (self.total() - other.total()).abs() > EPSILON {
+            return self.total() > other.total();
+        }
+        for (own, others) in self.values.iter().zip(&other.values) {
+            if (own - others).abs() > EPSILON {
+                return own > others;
+            }
+        }
+        false
     }
 
     /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no
     /// such candidate.
-    fn add_lab(
-        &self,
-        lab: &[(&String, Vec<Candidate<'_>>)],
-        limit: u64,
-        free_days: u64,
-        rubric: &Rubric,
-    ) -> Option<Plan> {
+    fn add_lab(&self, lab: &Lab<'_>, limit: u64, free_days: u64, rubric: &Rubric) -> Option<Plan> {
         let mut plan = self.clone();
         let mut sum = 0.0;
         for (part, candidates) in lab {
-            let value_of = |candidate: &Candidate<'_>| candidate.value(free_days, rubric);
-            let allowed_candidates = || {
-                candidates.iter().enumerate().filter(|(_, candidate)| candidate.days_late <= limit)
-            };
-            let best_value =
-                allowed_candidates().map(|(_, candidate)| value_of(candidate)).reduce(f64::max)?;
-            let ties = allowed_candidates()
-                .filter(|(_, candidate)| value_of(candidate) > best_value - EPSILON);
-            plan.chosen
-                .insert((*part).clone(), ties.min_by_key(|(_, candidate)| candidate.days_late)?.0);
+            let mut allowed = Vec::new();
+            for (index, candidate) in candidates.iter().enumerate() {
+                if candidate.days_late <= limit {
+                    allowed.push((index, candidate.value(free_days, rubric)));
+                }
+            }
+
+            // Of the candidates that earn the most, the least late one counts.
+            let best_value = allowed.iter().map(|(_, value)| *value).reduce(f64::max)?;
+            allowed.retain(|(_, value)| *value > best_value - EPSILON);
+            let (index, _) =
+                allowed.iter().min_by_key(|(index, _)| candidates[*index].days_late)?;
+            plan.chosen.insert((*part).clone(), *index);
             sum += best_value;
         }
         plan.values.push(sum);
         Some(plan)
     }
+}
+
+/// Returns the plan with the highest total for a budget of late days.
+fn best_plan(labs: &[Lab<'_>], budget: u64, rubric: &Rubric) -> Plan {
+    // The best plan for each number of late days that are left.
+    let mut plans = BTreeMap::from([(budget, Plan::default())]);
+    for lab in labs {
+        let candidates = lab.iter().flat_map(|(_, candidates)| candidates);
+        let limits: BTreeSet<u64> = candidates.map(|candidate| candidate.days_late).collect();
+        for (days_left, plan) in std::mem::take(&mut plans) {
+            for limit in &limits {
+                let free_days = rubric.usable_late_days(days_left).min(*limit);
+                let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
+                let remaining = days_left - free_days;
+                if plans.get(&remaining).is_none_or(|existing| next.is_better_than(existing)) {
+                    plans.insert(remaining, next);
+                }
+            }
+        }
+    }
+
+    // Of equally good plans, the one that leaves the most days wins.
+    let plans = plans.into_values().rev();
+    let best = plans.reduce(|best, next| if next.is_better_than(&best) { next } else { best });
+    best.unwrap_or_default()
 }
 
 /// Replaces the newest results and their times wherever an earlier attempt counts. `attempts` are
@@ -180,52 +231,17 @@ pub(super) fn choose(
     attempts: &BTreeMap<String, Vec<Attempt>>,
     rubric: &Rubric,
 ) {
-    let candidates_for = |part: &String| {
-        let own_attempts = member
-            .submission_for(part)
-            .and_then(|id| attempts.get(id))
-            .map_or(&[][..], Vec::as_slice);
-        let mut candidates = candidates(part, member, student, own_attempts, rubric);
-        for candidate in &mut candidates {
-            let time = candidate.earlier.map(|(submitted, _)| submitted.time);
-            if !is_accepted(member, part, time, rubric) {
-                candidate.days_late = 0;
-                candidate.points = Points::default();
-            }
-        }
-        candidates
-    };
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
-    let labs: Vec<Vec<_>> = group_by_deadline(parts.iter(), member, rubric)
-        .into_iter()
-        .map(|lab| lab.into_iter().map(|part| (part, candidates_for(part))).collect())
-        .collect();
-    // The best plan for each number of late days that are left.
-    let mut plans = BTreeMap::from([(member.budget(rubric).unwrap_or(0), Plan::default())]);
-    for lab in &labs {
-        let limits: BTreeSet<u64> = lab
-            .iter()
-            .flat_map(|(_, candidates)| candidates)
-            .map(|candidate| candidate.days_late)
-            .collect();
-        for (days_left, plan) in std::mem::take(&mut plans) {
-            for limit in &limits {
-                let free_days = rubric.usable_late_days(days_left).min(*limit);
-                let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
-                if plans
-                    .get(&(days_left - free_days))
-                    .is_none_or(|existing| next.is_better_than(existing))
-                {
-                    plans.insert(days_left - free_days, next);
-                }
-            }
+    let mut labs = Vec::new();
+    for group in group_by_deadline(parts.iter(), member, rubric) {
+        let mut lab = Lab::new();
+        for part in group {
+            lab.push((part, scored_candidates(part, member, student, attempts, rubric)));
         }
+        labs.push(lab);
     }
-    let best = plans
-        .into_values()
-        .rev()
-        .reduce(|best, next| if next.is_better_than(&best) { next } else { best });
-    let chosen = best.unwrap_or_default().chosen;
+
+    let chosen = best_plan(&labs, member.budget(rubric).unwrap_or(0), rubric).chosen;
     for (part, candidates) in labs.iter().flatten() {
         if let Some((submitted, result)) = candidates[chosen[*part]].earlier {
             let is_earlier_attempt = student.parts[*part].files != result.files;

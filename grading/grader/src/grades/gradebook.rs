@@ -54,6 +54,35 @@ struct Results {
 }
 
 impl Results {
+    /// Reads the attempts for the `newest` results, and applies decisions and the rubric to both.
+    fn load(
+        store: &Store,
+        mut newest: BTreeMap<String, Student>,
+        decisions: &Decisions,
+        choices: &Choices,
+        state: &RunState,
+        rubric: &Rubric,
+    ) -> Result<Results, CliError> {
+        let mut attempts = BTreeMap::new();
+        for (id, student) in &mut newest {
+            decisions.apply(student);
+            let mut versions = store.attempts(id)?;
+            for attempt in &mut versions {
+                // Where staff have chosen a version, no other attempt competes with it.
+                attempt.results.parts.retain(|part, _| choices.version(id, part).is_none());
+                decisions.apply(&mut attempt.results);
+                attempt.results.apply_rubric(rubric);
+            }
+            attempts.insert(id.clone(), versions);
+        }
+
+        state.mark_pending(&mut newest, choices);
+        for student in newest.values_mut() {
+            student.apply_rubric(rubric);
+        }
+        Ok(Results { newest, attempts })
+    }
+
     fn withhold_matches(&mut self, releases: &Releases, choices: &Choices) {
         let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
         for version in self.newest.values_mut().chain(earlier) {
@@ -99,64 +128,29 @@ impl Gradebook {
         let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
         rubric.hidden = &rubric.hidden - &crate::runner::hidden::published(store)?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
-        let mut students: BTreeMap<String, Student> =
+        let students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
         let decisions = Decisions::load(store)?;
         let choices = Choices::load(store)?;
         let state = RunState::load(store)?;
-        let mut attempts = BTreeMap::new();
-        for (id, student) in &mut students {
-            decisions.apply(student);
-            for attempt in attempts.entry(id.clone()).or_insert(store.attempts(id)?) {
-                attempt.results.parts.retain(|part, _| choices.version(id, part).is_none());
-                decisions.apply(&mut attempt.results);
-                attempt.results.apply_rubric(&rubric);
-            }
-        }
-        state.mark_pending(&mut students, &choices);
-        for student in students.values_mut() {
-            student.apply_rubric(&rubric);
-        }
+        let unchecked = Results::load(store, students, &decisions, &choices, &state, &rubric)?;
 
-        let mut members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-        // If an unassigned submission has the ID of a student who now has a different submission,
-        // it is that student's earlier work.
-        let is_listed = |id: &String| {
-            let is_known = |member: &Member| {
-                member.submissions().any(|submission| submission == id)
-                    || (member.id == *id && member.submission.is_some())
-            };
-            members.iter().any(is_known)
-        };
-        let unlisted_ids: Vec<String> =
-            students.keys().filter(|id| !is_listed(id)).cloned().collect();
-        let unlisted_member =
-            |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
-        members.extend(unlisted_ids.into_iter().map(unlisted_member));
+        let members = load_members(store, &unchecked)?;
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
 
         let ledger = Ledger::load(store)?;
         let releases = Releases::load(store)?;
-        let unchecked = Results { newest: students, attempts };
         let mut results = unchecked.clone();
         results.withhold_matches(&releases, &choices);
 
         let mut rows = Vec::new();
         for (position, member) in members.iter().enumerate() {
-            // An adjustment refers to a student or to a whole group's submission. If a student and
-            // a submission have the same ID, the student takes precedence.
-            let is_for_member = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
-                Some(people) => people.contains(&position),
-                None => member
-                    .submission
-                    .as_ref()
-                    .is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
-            };
-            let valid_adjustments =
-                adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
-            let own: Vec<Adjustment> = valid_adjustments.filter(is_for_member).cloned().collect();
+            let mut own = adjustments.entries.clone();
+            own.retain(|adjustment| {
+                is_part(&parts, &adjustment.part) && adjustment.is_for(member, position, &index)
+            });
 
             let mut row = results.row(member.clone(), own.clone(), &choices, &rubric);
             row.entries = ledger.entries(member, &members);
@@ -169,14 +163,10 @@ impl Gradebook {
             rows.push(row);
         }
 
-        let is_counted =
-            |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
-        let unmatched = adjustments
-            .entries
-            .iter()
-            .filter(|adjustment| !is_counted(adjustment))
-            .cloned()
-            .collect();
+        let mut unmatched_adjustments = adjustments.entries;
+        unmatched_adjustments
+            .retain(|adjustment| !rows.iter().any(|row| row.adjustments.contains(adjustment)));
+
         rows.retain(|row| !row.member.standing.has_left);
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
@@ -184,10 +174,11 @@ impl Gradebook {
                 row.member.submission.as_ref().is_none_or(|id| results.newest.contains_key(id))
             });
         }
+
         let mut gradebook = Gradebook {
             rows,
             rubric,
-            unmatched_adjustments: unmatched,
+            unmatched_adjustments,
             caveats: Vec::new(),
             folder: store.path.clone(),
         };
@@ -215,6 +206,30 @@ impl Gradebook {
         store.write_json(&store.path.join(PEOPLE_FILE), &members)?;
         store.write_json(&store.path.join(RUBRIC_FILE), rubric)
     }
+}
+
+/// Returns the members of the class, followed by a stand-in for each graded submission that counts
+/// for none of them.
+fn load_members(store: &Store, results: &Results) -> Result<Vec<Member>, CliError> {
+    let mut members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+    let mut unlisted = Vec::new();
+    for id in results.newest.keys() {
+        // If an unassigned submission has the ID of a student who now has a different submission,
+        // it is that student's earlier work.
+        let is_listed = members.iter().any(|member| {
+            member.submissions().any(|submission| submission == id)
+                || (member.id == *id && member.submission.is_some())
+        });
+        if !is_listed {
+            unlisted.push(Member {
+                id: id.clone(),
+                submission: Some(id.clone()),
+                ..Member::default()
+            });
+        }
+    }
+    members.extend(unlisted);
+    Ok(members)
 }
 
 /// Returns the parts of the course. The list is empty where the course tree is unavailable, for
@@ -260,22 +275,21 @@ impl Row {
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name
     /// stands for the total.
     pub fn points(&self, lab_or_part: &str) -> Points {
+        let penalties = self.late.iter().filter(|(part, _)| part.starts_with(lab_or_part));
+        let penalty: f64 = penalties.map(|(_, cost)| cost).sum();
+        let adjustments =
+            self.adjustments.iter().filter(|adjustment| adjustment.part.starts_with(lab_or_part));
+        let bonus: f64 = adjustments.map(|adjustment| adjustment.points).sum();
+
         let mut points = self.student.points(lab_or_part);
-        let is_selected = |part: &str| part.starts_with(lab_or_part);
-        points.points -= self
-            .late
-            .iter()
-            .filter(|(part, _)| is_selected(part))
-            .map(|(_, cost)| cost)
-            .sum::<f64>();
-        let adjustment_points = self
-            .adjustments
-            .iter()
-            .filter(|adjustment| is_selected(&adjustment.part))
-            .map(|adjustment| adjustment.points);
         // Files show hundredths, and all of them must show the same.
-        points.points = ((points.points + adjustment_points.sum::<f64>()) * 100.0).round() / 100.0;
+        points.points = ((points.points - penalty + bonus) * 100.0).round() / 100.0;
         points
+    }
+
+    /// Returns the points for all labs, including penalties and adjustments.
+    pub(crate) fn total(&self) -> Points {
+        self.points("")
     }
 
     /// Keeps only the results of parts whose names start with one of these prefixes.
@@ -288,19 +302,24 @@ impl Row {
 
     /// Describes how late each late part was, in one sentence.
     pub fn lateness(&self) -> Option<String> {
-        let late = |(part, delay): (&String, &Option<i64>)| {
+        if self.member.late.is_empty() {
+            return None;
+        }
+
+        let mut clauses = Vec::new();
+        for (part, delay) in &self.member.late {
             let late = Lateness { delay: delay.map(jiff::SignedDuration::from_secs) };
-            let cost = self.late.get(part).filter(|cost| **cost > 0.0);
-            let cost = cost.map_or_else(String::new, |cost| {
-                format!(", which costs {} points", format_points(*cost))
+            clauses.push(match self.late.get(part) {
+                Some(&cost) if cost > 0.0 => {
+                    format!("{part} was {late}, which costs {} points", format_points(cost))
+                }
+                _ => format!("{part} was {late}"),
             });
-            format!("{part} was {late}{cost}")
-        };
-        let mut clauses: Vec<String> = self.member.late.iter().map(late).collect();
-        if let (Some(days), false) = (&self.late_days, clauses.is_empty()) {
+        }
+        if let Some(days) = &self.late_days {
             clauses.push(format!("{} of {} late days remain", days.remaining, days.total));
         }
-        (!clauses.is_empty()).then(|| format!("{}.", clauses.join("; ")))
+        Some(format!("{}.", clauses.join("; ")))
     }
 
     /// Returns one-sentence notes about the submission and anything else that affected the score.
@@ -338,8 +357,10 @@ impl Row {
             let Some(submitted) = timing.and_then(|timing| timing.submitted.as_ref()) else {
                 continue;
             };
-            let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
-            let version = commit.map_or("the submission".to_owned(), |id| format!("commit {id}"));
+            let version = match submitted.commit.as_ref().and_then(|id| id.get(..8)) {
+                Some(id) => format!("commit {id}"),
+                None => "the submission".to_owned(),
+            };
             let time = format_time(&self.rubric.time_zone(), submitted.time);
             remarks.push(format!(
                 "For {part}, {version} of {time} counts, because later work earns no more."
@@ -375,6 +396,17 @@ impl Student {
 }
 
 impl Adjustment {
+    /// Returns whether this applies to the member at `position` in the index.
+    ///
+    /// An adjustment refers to a student or to a whole group's submission. If a student and a
+    /// submission have the same ID, the student takes precedence.
+    fn is_for(&self, member: &Member, position: usize, index: &Index) -> bool {
+        match index.resolve_id(&self.id) {
+            Some(people) => people.contains(&position),
+            None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&self.id)),
+        }
+    }
+
     /// Formats the points with their sign.
     pub(crate) fn signed_points(&self) -> String {
         format!("{}{}", if self.points < 0.0 { "" } else { "+" }, format_points(self.points))

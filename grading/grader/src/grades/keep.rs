@@ -39,10 +39,7 @@ pub(super) fn apply(
     }
 
     // Parts affect each other through late days and caps, so each is tried with the others.
-    while let Some(part) = kept.iter().copied().find(|part| {
-        let row = alternatives.keeping_all_but(&kept, part);
-        alternatives.lowered_parts(&row, &floor).is_empty()
-    }) {
+    while let Some(part) = alternatives.unneeded_part(&kept, &floor) {
         kept.remove(part);
     }
 
@@ -102,6 +99,14 @@ impl<'a> Alternatives<'a> {
         self.keeping(&parts)
     }
 
+    /// Returns a kept part that can be given up without any part falling below `floor`.
+    fn unneeded_part<'p>(&self, kept: &BTreeSet<&'p String>, floor: &Row) -> Option<&'p String> {
+        kept.iter().copied().find(|part| {
+            let row = self.keeping_all_but(kept, part);
+            self.lowered_parts(&row, floor).is_empty()
+        })
+    }
+
     /// Returns the parts that have fewer points in `row` than in `other`.
     fn lowered_parts(&self, row: &Row, other: &Row) -> Vec<&'a String> {
         let parts = self.recorded.keys().copied();
@@ -119,7 +124,9 @@ impl<'a> Alternatives<'a> {
         let entry = &self.current.entries[part];
         let newest = &self.current.student.parts[part];
         let held = newest.results.iter().find(|test| test.status == Status::NotGraded);
-        if let Some(test) = held.filter(|_| newest.files != entry.result.files) {
+        if let Some(test) = held
+            && newest.files != entry.result.files
+        {
             let reason = test.reason.as_deref().unwrap_or_default();
             let message = format!("The earlier work counts until the newest is graded: {reason}");
             return Some(Flag { message, concern: Concern::Held });
@@ -138,7 +145,7 @@ impl<'a> Alternatives<'a> {
         if releases.is_match(part, &entry.result) && !released::is_withheld(newest) {
             message += " The earlier work matches the released solution.";
         }
-        let gain = without.points("").points - row.points("").points;
+        let gain = without.total().points - row.total().points;
         if gain > MIN_DIFFERENCE {
             message += &format!(" The total would rise by {}.", format_points(gain));
         }

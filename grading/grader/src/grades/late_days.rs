@@ -25,9 +25,10 @@ pub(super) fn group_by_deadline<'a>(
     // Parts with an unknown deadline come last, grouped by lab.
     let mut groups: BTreeMap<(Timestamp, &str), Vec<&String>> = BTreeMap::new();
     for part in parts {
-        let key = member
-            .course_deadline(part, rubric)
-            .map_or((Timestamp::MAX, lab(part)), |deadline| (deadline, ""));
+        let key = match member.course_deadline(part, rubric) {
+            Some(deadline) => (deadline, ""),
+            None => (Timestamp::MAX, lab(part)),
+        };
         groups.entry(key).or_default().push(part);
     }
     groups.into_values().collect()
@@ -39,17 +40,13 @@ pub(crate) fn balance(row: &Row) -> Option<LateDays> {
     let total = member.budget(rubric)?;
     let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
     let deadlines = group_by_deadline(member.late.keys(), member, rubric);
-    let needed = |part: &str| match is_accepted(member, part, None, rubric) {
-        true => member.days_late(part, rubric),
-        false => 0,
-    };
 
     // Set aside the days of kept parts, so that no earlier deadline takes them.
     let mut reserves = Vec::new();
     for parts in &deadlines {
         let kept = parts.iter().filter(|part| row.kept.contains_key(**part));
-        let days = kept.map(|part| row.entries[*part].used_late_days.min(needed(part))).max();
-        let reserve = days.unwrap_or(0).min(rubric.usable_late_days(balance.remaining));
+        let days = kept.map(|part| row.entries[*part].used_late_days.min(needed_days(row, part)));
+        let reserve = days.max().unwrap_or(0).min(rubric.usable_late_days(balance.remaining));
         balance.remaining -= reserve;
         reserves.push(reserve);
     }
@@ -59,7 +56,7 @@ pub(crate) fn balance(row: &Row) -> Option<LateDays> {
         let usable = rubric.usable_late_days(balance.remaining);
         let mut most_used = 0;
         for part in parts {
-            let used = needed(part).min(usable);
+            let used = needed_days(row, part).min(usable);
             balance.used.insert(part.clone(), used);
             most_used = most_used.max(used);
         }
@@ -68,8 +65,14 @@ pub(crate) fn balance(row: &Row) -> Option<LateDays> {
     Some(balance)
 }
 
-/// Returns whether a student's work on a part can earn points: that from this time, or else that
-/// which the member's timing is about.
+/// Returns the number of late days that would cover a part's delay.
+fn needed_days(row: &Row, part: &str) -> u64 {
+    let Row { member, rubric, .. } = row;
+    if is_accepted(member, part, None, rubric) { member.days_late(part, rubric) } else { 0 }
+}
+
+/// Returns whether a student's work on a part can earn points if it was handed in at `time`, which
+/// defaults to the time in the member's timing.
 pub(crate) fn is_accepted(
     member: &Member,
     part: &str,

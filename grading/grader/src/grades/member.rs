@@ -135,18 +135,31 @@ impl Member {
         let timing = Timing::new(rubric, part, person, submission.submitted());
         self.flags.insert(part.to_owned(), flags_for(part, submission, timing.as_ref(), rubric));
         self.flags.retain(|_, flags| !flags.is_empty());
+
         let is_measured = timing.is_some() && submission.submitted_at.is_some();
         // Canvas says whether a submission is late, so one that it does not mark is not reported as
         // having no time.
-        if let Some(timing) =
-            timing.filter(|_| is_measured || submission.platform != Platform::Canvas)
+        if let Some(timing) = timing
+            && (is_measured || submission.platform != Platform::Canvas)
         {
             self.set_timing(part, timing);
         }
         if submission.marked_late && !is_measured {
             self.late.insert(part.to_owned(), None);
-            self.due
-                .extend(rubric.deadlines.get(part).map(|deadline| (part.to_owned(), *deadline)));
+            if let Some(deadline) = rubric.deadlines.get(part) {
+                self.due.insert(part.to_owned(), *deadline);
+            }
+        }
+    }
+
+    /// Recalculates whether recorded work is late, because an extension also applies to what was
+    /// graded from an earlier download.
+    fn refresh_deadline(&mut self, part: &str, person: &Person, rubric: &Rubric) {
+        let submitted = self.timing.get(part).and_then(|timing| timing.submitted.clone());
+        if submitted.is_some()
+            && let Some(timing) = Timing::new(rubric, part, person, submitted)
+        {
+            self.set_timing(part, timing);
         }
     }
 
@@ -231,9 +244,11 @@ fn flags_for(
     let has_commit_time =
         submission.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit);
     let due = timing.map(|timing| timing.due).filter(|_| has_commit_time);
-    let days = |time: Option<Timestamp>| {
-        due.zip(time).map_or(0, |(due, time)| days_late(&rubric.time_zone(), due, time))
+    let days = |time: Option<Timestamp>| match (due, time) {
+        (Some(due), Some(time)) => days_late(&rubric.time_zone(), due, time),
+        _ => 0,
     };
+
     let mut flags = Vec::new();
     let mut about_times = Vec::new();
     for flag in &submission.flags {
@@ -246,9 +261,9 @@ fn flags_for(
             _ => {}
         }
     }
-    flags.extend(
-        about_times.into_iter().min_by_key(|(days, _)| *days).map(|(_, flag)| flag.clone()),
-    );
+    if let Some((_, flag)) = about_times.into_iter().min_by_key(|(days, _)| *days) {
+        flags.push(flag.clone());
+    }
     flags
 }
 
@@ -258,23 +273,20 @@ pub(crate) fn with_unlisted(
     matches: &MatchedClass,
     submissions: &[Submission],
 ) -> Vec<MatchedStudent> {
-    // A submission with the ID of a student for whom another one counts is that student's earlier
-    // work.
-    let is_listed = |id: &String| {
-        let mut students = matches.people.iter();
-        students.any(|student| {
-            student
-                .submission
-                .as_ref()
-                .is_some_and(|submission| submission == id || student.person.id == *id)
-        })
-    };
-    let unlisted = submissions.iter().map(|submission| &submission.id).filter(|id| !is_listed(id));
-    let placeholder_for = |id: &String| MatchedStudent {
-        person: Person { id: id.clone(), ..Person::default() },
-        submission: Some(id.clone()),
-    };
-    matches.people.iter().cloned().chain(unlisted.map(placeholder_for)).collect()
+    let mut students = matches.people.clone();
+    for Submission { id, .. } in submissions {
+        // A submission with the ID of a student for whom another one counts is that student's
+        // earlier work.
+        let is_listed = matches.people.iter().any(|student| match &student.submission {
+            Some(submission) => submission == id || student.person.id == *id,
+            None => false,
+        });
+        if !is_listed {
+            let person = Person { id: id.clone(), ..Person::default() };
+            students.push(MatchedStudent { person, submission: Some(id.clone()) });
+        }
+    }
+    students
 }
 
 /// Returns the members after a run that grades these parts. What is known about other parts is
@@ -291,17 +303,22 @@ pub(super) fn update(
     for MatchedStudent { person, submission: id } in with_unlisted(matches, submissions) {
         let namesakes = previous_members.iter().filter(|member| member.id == person.id);
         let previous = namesakes.min_by_key(|member| member.submission != id);
-        // Until now, the submission may have counted for nobody in the class list.
-        let find_unlisted = || {
-            previous_members
-                .iter()
-                .find(|member| Some(&member.id) == id.as_ref() && member.submission == id)
+        let earlier = match (previous, &id) {
+            (Some(previous), Some(now)) => {
+                earlier_submissions(store, previous, &person, now, parts, matches)?
+            }
+            (Some(previous), None) => previous.earlier.clone(),
+            (None, _) => BTreeMap::new(),
         };
-        let Member { late, due, timing, flags, .. } = previous
-            .filter(|previous| previous.submission.is_some())
-            .or_else(find_unlisted)
-            .cloned()
-            .unwrap_or_default();
+        let recorded = match previous {
+            Some(previous) if previous.submission.is_some() => Some(previous),
+            // Until now, the submission may have counted for nobody in the class list.
+            _ => previous_members
+                .iter()
+                .find(|member| Some(&member.id) == id.as_ref() && member.submission == id),
+        };
+        let Member { late, due, timing, flags, .. } = recorded.cloned().unwrap_or_default();
+
         let mut member = Member {
             id: person.id.clone(),
             name: person.name.clone(),
@@ -310,13 +327,7 @@ pub(super) fn update(
             group: person.group.clone(),
             other_ids: person.other_ids.clone(),
             submission: id.clone().or_else(|| previous?.submission.clone()),
-            earlier: match (previous, &id) {
-                (Some(previous), Some(now)) => {
-                    earlier_submissions(store, previous, &person, now, parts, matches)?
-                }
-                (Some(previous), None) => previous.earlier.clone(),
-                _ => BTreeMap::new(),
-            },
+            earlier,
             late,
             due,
             timing,
@@ -326,27 +337,23 @@ pub(super) fn update(
         };
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
         for part in parts {
-            let submitted = member.timing.get(part).and_then(|timing| timing.submitted.clone());
-            if let Some(submission) = submission {
-                member.record_submission(part, &person, submission, rubric);
-            } else if let Some(timing) =
-                submitted.and_then(|submitted| Timing::new(rubric, part, &person, Some(submitted)))
-            {
-                // An extension also applies to what was graded from an earlier download.
-                member.set_timing(part, timing);
+            match submission {
+                Some(submission) => member.record_submission(part, &person, submission, rubric),
+                None => member.refresh_deadline(part, &person, rubric),
             }
         }
         members.push(member);
     }
+
     // Students who submitted nothing this time and are missing from the class list keep their
     // previous grades.
-    let has_left = |old: &Member| {
+    let mut former_members = previous_members;
+    former_members.retain(|old| {
         old.submission.is_some()
             && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
-    };
-    let former_members: Vec<Member> =
-        previous_members.iter().filter(|old| has_left(old)).cloned().collect();
-    Ok([members, former_members].concat())
+    });
+    members.extend(former_members);
+    Ok(members)
 }
 
 /// Returns the parts that this run does not grade and that were graded from a submission other than

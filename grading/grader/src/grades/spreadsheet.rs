@@ -14,9 +14,17 @@ use std::collections::BTreeSet;
 
 /// The maximum number of digits that Excel shows in full.
 const MAX_DIGITS: usize = 11;
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// A personal data column: its header and a field accessor.
 type Column = (&'static str, fn(&Member) -> &String);
+
+const PERSONAL_COLUMNS: [Column; 4] = [
+    ("name", |member| &member.name),
+    ("email", |member| &member.email),
+    ("section", |member| &member.section),
+    ("group", |member| &member.group),
+];
 
 /// Returns the grades as CSV, with one line per student and columns for each lab, the total, and
 /// the points that are not graded.
@@ -24,69 +32,107 @@ type Column = (&'static str, fn(&Member) -> &String);
 /// # Errors
 /// Never fails in practice, because it writes to memory.
 pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
-    let labs = labs(gradebook.rows.iter().map(|row| &row.student));
-    let columns: [Column; 4] = [
-        ("name", |member| &member.name),
-        ("email", |member| &member.email),
-        ("section", |member| &member.section),
-        ("group", |member| &member.group),
-    ];
-    let is_used =
-        |(_, field): &Column| gradebook.rows.iter().any(|row| !field(&row.member).is_empty());
-    let columns: Vec<_> = columns.into_iter().filter(is_used).collect();
-    let uses_decimal_comma = gradebook.rubric.semicolons;
-    let mut table = csv::WriterBuilder::new()
-        .delimiter(if uses_decimal_comma { b';' } else { b',' })
-        .from_writer(Vec::new());
-    let number = |points| {
-        let number = format_points(points);
-        if uses_decimal_comma { number.replace('.', ",") } else { number }
-    };
-    let write_error =
-        |error: csv::Error| CliError::failed(format!("cannot write grades.csv: {error}"));
-    let has_budget = gradebook.rubric.late_days.is_some()
-        || gradebook.rows.iter().any(|row| row.late_days.is_some());
-    let balance_title = has_budget.then_some("late days left");
-    let header =
-        ["id"].into_iter().chain(columns.iter().map(|(name, _)| *name)).chain(labs.iter().copied());
-    table
-        .write_record(header.chain(["total", "not graded"]).chain(balance_title).chain(["note"]))
-        .map_err(write_error)?;
-    for row in &gradebook.rows {
-        let total = row.points("");
-        let identity = [text_cell(&row.member.id)]
-            .into_iter()
-            .chain(columns.iter().map(|(_, field)| text_cell(field(&row.member))));
-        // The cell stays empty until there is a result. A zero would be misleading.
-        let points_cell = |points: Points| {
-            if points.is_ungraded() { String::new() } else { number(points.points) }
-        };
-        let points = labs.iter().map(|lab| match row.member.standing.is_excused(lab) {
-            true => "excused".to_owned(),
-            false => points_cell(row.points(lab)),
-        });
-        let days = balance_title.map(|_| {
-            row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string())
-        });
-        let cells = identity
-            .chain(points)
-            .chain([points_cell(total), number(total.ungraded)])
-            .chain(days)
-            .chain([note(row)]);
-        table.write_record(cells).map_err(write_error)?;
+    let layout = Layout::new(gradebook);
+    let mut records = vec![layout.header()];
+    records.extend(gradebook.rows.iter().map(|row| layout.cells(row)));
+
+    let mut writer = csv::WriterBuilder::new()
+        .delimiter(if layout.uses_decimal_comma { b';' } else { b',' })
+        .from_writer(BYTE_ORDER_MARK.to_vec());
+    for record in records {
+        writer
+            .write_record(record)
+            .map_err(|error| CliError::failed(format!("cannot write grades.csv: {error}")))?;
     }
-    let table = table.into_inner().map_err(CliError::failed)?;
-    Ok([&b"\xef\xbb\xbf"[..], &table].concat())
+    writer.into_inner().map_err(CliError::failed)
+}
+
+/// The columns and the number format of a class's file.
+struct Layout<'a> {
+    /// The personal data that at least one student has.
+    personal: Vec<Column>,
+    labs: Vec<&'a str>,
+    has_late_days: bool,
+    uses_decimal_comma: bool,
+}
+
+impl<'a> Layout<'a> {
+    fn new(gradebook: &'a Gradebook) -> Layout<'a> {
+        let Gradebook { rows, rubric, .. } = gradebook;
+        let mut personal = PERSONAL_COLUMNS.to_vec();
+        personal.retain(|(_, field)| rows.iter().any(|row| !field(&row.member).is_empty()));
+        Layout {
+            personal,
+            labs: labs(rows.iter().map(|row| &row.student)),
+            has_late_days: rubric.late_days.is_some()
+                || rows.iter().any(|row| row.late_days.is_some()),
+            uses_decimal_comma: rubric.semicolons,
+        }
+    }
+
+    fn header(&self) -> Vec<String> {
+        let mut titles = vec!["id"];
+        titles.extend(self.personal.iter().map(|(title, _)| *title));
+        titles.extend(&self.labs);
+        titles.extend(["total", "not graded"]);
+        if self.has_late_days {
+            titles.push("late days left");
+        }
+        titles.push("note");
+        titles.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns a student's cells, in the order of the header.
+    fn cells(&self, row: &Row) -> Vec<String> {
+        let mut cells = vec![text_cell(&row.member.id)];
+        for (_, field) in &self.personal {
+            cells.push(text_cell(field(&row.member)));
+        }
+
+        for lab in &self.labs {
+            if row.member.standing.is_excused(lab) {
+                cells.push("excused".to_owned());
+            } else {
+                cells.push(self.points_cell(row.points(lab)));
+            }
+        }
+        let total = row.total();
+        cells.push(self.points_cell(total));
+        cells.push(self.number(total.ungraded));
+
+        if self.has_late_days {
+            cells.push(match &row.late_days {
+                Some(days) => days.remaining.to_string(),
+                None => String::new(),
+            });
+        }
+        cells.push(note(row));
+        cells
+    }
+
+    /// The cell stays empty until there is a result. A zero would be misleading.
+    fn points_cell(&self, points: Points) -> String {
+        if points.is_ungraded() { String::new() } else { self.number(points.points) }
+    }
+
+    fn number(&self, points: f64) -> String {
+        let number = format_points(points);
+        if self.uses_decimal_comma { number.replace('.', ",") } else { number }
+    }
 }
 
 /// Returns a note that explains score caps and late penalties, and why the grade may change.
 fn note(row: &Row) -> String {
     let mut remarks = row.caveats.clone();
     remarks.extend(row.member.standing.excuse());
-    remarks.extend(row.member.submission.is_none().then(|| "no submission".to_owned()));
-    remarks.extend(row.student.score_messages(&BTreeSet::new()).into_iter().chain(row.lateness()));
-    remarks
-        .extend(row.flag_messages().iter().map(|message| format!("Needs a decision on {message}")));
+    if row.member.submission.is_none() {
+        remarks.push("no submission".to_owned());
+    }
+    remarks.extend(row.student.score_messages(&BTreeSet::new()));
+    remarks.extend(row.lateness());
+    for message in row.flag_messages() {
+        remarks.push(format!("Needs a decision on {message}"));
+    }
     remarks.join(" ")
 }
 
@@ -107,13 +153,16 @@ fn would_be_converted(text: &str) -> bool {
     if is_digits {
         return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);
     }
+
     let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
     let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
+
     let word: String =
         text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
     let is_month =
         word.len() > 2 && MONTHS.iter().any(|[english_name, _]| english_name.starts_with(&word));
     let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
         && text.contains(|ch: char| ch.is_ascii_digit());
+
     (starts_with_digit && is_number) || (is_month && is_date)
 }

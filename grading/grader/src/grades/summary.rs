@@ -59,15 +59,16 @@ pub(crate) const PAGES_DIR: &str = "reports";
 /// Returns the file name of each row's page. Two IDs may differ only in characters that are not
 /// allowed in file names.
 pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
-    let mut names = BTreeSet::new();
-    let unique_name = |row: &Row| {
-        let mut unique_name = file_name(&row.member.id);
-        while !names.insert(unique_name.to_lowercase()) {
-            unique_name.push('_');
+    let mut taken = BTreeSet::new();
+    let mut names = Vec::new();
+    for row in rows {
+        let mut name = file_name(&row.member.id);
+        while !taken.insert(name.to_lowercase()) {
+            name.push('_');
         }
-        format!("{unique_name}.html")
-    };
-    rows.iter().map(unique_name).collect()
+        names.push(format!("{name}.html"));
+    }
+    names
 }
 
 /// Writes the ledger, `grades.json`, `grades.csv` and the pages. Returns the grades.
@@ -77,6 +78,7 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     let gradebook = Gradebook::load(store)?;
     Ledger::record(store, &gradebook.rows)?;
+
     let grades = Grades {
         format: FORMAT_VERSION,
         caveats: gradebook.caveats.clone(),
@@ -84,16 +86,24 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     };
     store.write_json(&store.path.join(GRADES_FILE), &grades)?;
     store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&gradebook)?)?;
-    let visible = without_hidden(&gradebook);
+    write_pages(store, &gradebook)?;
+    Ok(gradebook)
+}
+
+/// Writes the pages for the class, the staff and each student.
+fn write_pages(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
+    let visible = without_hidden(gradebook);
     store.write(&store.path.join("class.html"), page::class(&visible).as_bytes())?;
+
     let names = page_names(&visible.rows);
     let links: Vec<String> = names.iter().map(|name| format!("{PAGES_DIR}/{name}")).collect();
-    store.write(&store.path.join(STAFF_PAGE), page::staff(&gradebook, &links).as_bytes())?;
-    for (row, name) in for_students(store, &gradebook)?.iter().zip(names) {
+    store.write(&store.path.join(STAFF_PAGE), page::staff(gradebook, &links).as_bytes())?;
+
+    for (row, name) in for_students(store, gradebook)?.iter().zip(names) {
         let path = store.path.join(PAGES_DIR).join(name);
         store.write(&path, page::student(row, !gradebook.rubric.hidden.is_empty()).as_bytes())?;
     }
-    Ok(gradebook)
+    Ok(())
 }
 
 /// Returns the grades without hidden tests. Files for students contain neither the hidden results
@@ -118,16 +128,15 @@ pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<R
     let published = seeds::published(store)?;
     let mut rows = without_hidden(gradebook).rows;
     for row in &mut rows {
-        let is_secret = |part: &String, result: &PartResult| {
-            result.conditions.seeds.secret && !published.contains(part)
-        };
-        row.adjustments.retain(|adjustment| {
-            !row.student
-                .parts
-                .get(&adjustment.part)
-                .is_some_and(|result| is_secret(&adjustment.part, result))
-        });
-        row.student.parts.retain(|part, result| !is_secret(part, result));
+        let secret_parts: Vec<String> = row
+            .student
+            .parts
+            .iter()
+            .filter(|(part, result)| result.conditions.seeds.secret && !published.contains(*part))
+            .map(|(part, _)| part.clone())
+            .collect();
+        row.adjustments.retain(|adjustment| !secret_parts.contains(&adjustment.part));
+        row.student.parts.retain(|part, _| !secret_parts.contains(part));
         row.late = late_days::penalties(row);
     }
     Ok(rows)
@@ -135,9 +144,7 @@ pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<R
 
 /// Converts an ID to a file name. A class list may contain any text as an ID.
 pub fn file_name(id: &str) -> String {
-    let sanitize_char =
-        |ch: char| if ch.is_alphanumeric() || "-_.@+".contains(ch) { ch } else { '_' };
-    let name: String = id.chars().map(sanitize_char).collect();
+    let name = id.replace(|ch: char| !ch.is_alphanumeric() && !"-_.@+".contains(ch), "_");
     if name.starts_with('.') { format!("_{name}") } else { name }
 }
 
@@ -146,17 +153,17 @@ fn student_grades(row: &Row) -> StudentGrades {
     let names: BTreeSet<&str> = parts.collect();
     let mut points: BTreeMap<String, Points> =
         names.into_iter().map(|name| (name.to_owned(), row.points(name))).collect();
-    points.insert("total".to_owned(), row.points(""));
+    points.insert("total".to_owned(), row.total());
+
     let mut parts = row.student.parts.clone();
     for result in parts.values_mut().flat_map(|part| &mut part.results) {
         result.report = None;
     }
-    let member = row.member.clone();
-    let adjustments = row.adjustments.clone();
+
     StudentGrades {
-        member,
+        member: row.member.clone(),
         points,
-        adjustments,
+        adjustments: row.adjustments.clone(),
         late_days: row.late_days.clone(),
         caveats: row.caveats.clone(),
         parts,
@@ -196,18 +203,24 @@ fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
     let Ok(grades) = store.read_json::<Grades>(file) else {
         return Ok(Gradebook::load(store)?.rows);
     };
-    let row = |graded: StudentGrades| {
-        let StudentGrades { member, points, adjustments, late_days, caveats, parts } = graded;
-        let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
-        let mut row = Row { member, student, adjustments, late_days, caveats, ..Row::default() };
-        for part in row.member.late.keys() {
-            let penalty =
-                points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
-            row.late.insert(part.clone(), penalty);
-        }
-        row
-    };
-    Ok(grades.into_iter().flat_map(|grades| grades.students).map(row).collect())
+    Ok(grades.into_iter().flat_map(|grades| grades.students).map(restore_row).collect())
+}
+
+/// Converts written grades back to a row.
+fn restore_row(graded: StudentGrades) -> Row {
+    let StudentGrades { member, points, adjustments, late_days, caveats, parts } = graded;
+    let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
+    let mut row = Row { member, student, adjustments, late_days, caveats, ..Row::default() };
+
+    // The file does not list the penalties, but its points include them.
+    for part in row.member.late.keys() {
+        let penalty = match points.get(part) {
+            Some(written) => row.points(part).points - written.points,
+            None => 0.0,
+        };
+        row.late.insert(part.clone(), penalty);
+    }
+    row
 }
 
 /// Returns the terminal table: one line per student, with the points for each lab and the first
@@ -221,13 +234,16 @@ pub fn table(gradebook: &Gradebook) -> String {
     let mut rows = vec![header];
     for row in &gradebook.rows {
         let mut cells = vec![one_line(&row.member)];
-        cells.extend(labs.iter().map(|lab| match row.member.standing.is_excused(lab) {
-            true => "excused".to_owned(),
-            false => row.points(lab).format_short(),
-        }));
+        for lab in &labs {
+            if row.member.standing.is_excused(lab) {
+                cells.push("excused".to_owned());
+            } else {
+                cells.push(row.points(lab).format_short());
+            }
+        }
         cells.push(match &row.member.submission {
             None => "no submission".to_owned(),
-            Some(_) => row.student.first_problem().map_or_else(String::new, describe_problem),
+            Some(_) => row.student.first_problem().map(describe_problem).unwrap_or_default(),
         });
         rows.push(cells);
     }

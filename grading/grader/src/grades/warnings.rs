@@ -20,17 +20,23 @@ impl Gradebook {
     fn names(&self, is_selected: impl Fn(&Row) -> bool) -> Option<String> {
         let rows = self.rows.iter().filter(|row| is_selected(row));
         let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
-        (!names.is_empty()).then(|| names.join(", "))
+        if names.is_empty() { None } else { Some(names.join(", ")) }
     }
 
     /// Returns notes about why the grades are incomplete or stale, and for whom.
     pub fn caveat_notes(&self) -> Vec<String> {
-        let names =
-            self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)));
-        let advice = "To update the grades, repeat `cargo grade run`.".to_owned();
-        let details =
-            names.map(|names| format!("This affects {names}.")).into_iter().chain([advice]);
-        self.caveats.iter().cloned().chain(details.filter(|_| !self.caveats.is_empty())).collect()
+        if self.caveats.is_empty() {
+            return Vec::new();
+        }
+
+        let mut notes = self.caveats.clone();
+        if let Some(names) =
+            self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)))
+        {
+            notes.push(format!("This affects {names}."));
+        }
+        notes.push("To update the grades, repeat `cargo grade run`.".to_owned());
+        notes
     }
 
     /// Returns a note for each flag that staff have not decided yet.
@@ -65,13 +71,13 @@ impl Gradebook {
                 row.member.display_name()
             ));
         }
-        (!names.is_empty()).then(|| {
-            format!(
-                "This work was first seen after its solution was released, and keeps its points: \
-                 {}.",
-                one_line(&names.join("; "))
-            )
-        })
+        if names.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "This work was first seen after its solution was released, and keeps its points: {}.",
+            one_line(&names.join("; "))
+        ))
     }
 
     /// Returns a note about late submissions for which no penalty was applied, because the platform
@@ -88,34 +94,35 @@ impl Gradebook {
 
     /// Returns notes about times that are unknown or that students can set.
     pub fn time_notes(&self) -> Vec<String> {
-        let rows_with_source = |source: Option<TimeSource>| {
-            self.names(|row| {
-                row.member.timing.values().any(|Timing { submitted, .. }| {
-                    submitted.as_ref().map(|time| time.source) == source
-                })
-            })
-        };
-        let unknown_time_note = rows_with_source(None).map(|names| {
-            format!(
+        let mut notes = Vec::new();
+        if let Some(names) = self.names_with_time_source(None) {
+            notes.push(format!(
                 "No submission time is known for {names}, so they count as on time. \
                  {TIMES_FILE_HINT}."
-            )
-        });
-        let has_effect = self.rubric.late.is_some()
+            ));
+        }
+        notes.extend(self.unpenalized_note());
+
+        let has_late_rules = self.rubric.late.is_some()
             || self.rubric.late_days.is_some()
             || self.rubric.last_day.is_some();
-        let commit_time_note =
-            rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
-                format!(
-                    "The grades of {names} depend on commit dates, which students can set. \
-                     {TIMES_FILE_HINT} to use those instead."
-                )
-            });
-        unknown_time_note
-            .into_iter()
-            .chain(self.unpenalized_note())
-            .chain(commit_time_note)
-            .collect()
+        if has_late_rules && let Some(names) = self.names_with_time_source(Some(TimeSource::Commit))
+        {
+            notes.push(format!(
+                "The grades of {names} depend on commit dates, which students can set. \
+                 {TIMES_FILE_HINT} to use those instead."
+            ));
+        }
+        notes
+    }
+
+    /// Names the students who have a part whose time comes from this source, or is unknown.
+    fn names_with_time_source(&self, source: Option<TimeSource>) -> Option<String> {
+        self.names(|row| {
+            row.member.timing.values().any(|Timing { submitted, .. }| {
+                submitted.as_ref().map(|time| time.source) == source
+            })
+        })
     }
 }
 
@@ -143,30 +150,31 @@ impl Row {
     /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can
     /// cause that.
     pub fn range_warnings(&self) -> Vec<String> {
-        let adjusted_parts = self
-            .adjustments
-            .iter()
-            .map(|adjustment| adjustment.part.as_str())
-            .filter(|name| *name != "total");
-        let names: BTreeSet<&str> =
-            adjusted_parts.flat_map(|name| [name, lab(name)]).chain([""]).collect();
-        let warning_for = |name: &str| {
-            let Points { points, max, .. } = self.points(name);
-            let problem = match points {
-                ..0.0 => "less than zero".to_owned(),
-                _ if points > max + 0.005 => {
-                    format!("more than the maximum of {}", format_points(max))
-                }
-                _ => return None,
-            };
-            let student = one_line(&self.member.display_name());
-            let name = if name.is_empty() { "in total".to_owned() } else { format!("for {name}") };
-            Some(format!(
-                "{student} has {} points {name}, which is {problem}. Check the adjustments",
-                format_points(points)
-            ))
+        // The empty name stands for the total.
+        let mut names = BTreeSet::from([""]);
+        for adjustment in self.adjustments.iter().filter(|adjustment| adjustment.part != "total") {
+            names.insert(&adjustment.part);
+            names.insert(lab(&adjustment.part));
+        }
+        names.into_iter().filter_map(|name| self.range_warning(name)).collect()
+    }
+
+    fn range_warning(&self, name: &str) -> Option<String> {
+        let Points { points, max, .. } = self.points(name);
+        let problem = if points < 0.0 {
+            "less than zero".to_owned()
+        } else if points > max + 0.005 {
+            format!("more than the maximum of {}", format_points(max))
+        } else {
+            return None;
         };
-        names.into_iter().filter_map(warning_for).collect()
+
+        let student = one_line(&self.member.display_name());
+        let scope = if name.is_empty() { "in total".to_owned() } else { format!("for {name}") };
+        Some(format!(
+            "{student} has {} points {scope}, which is {problem}. Check the adjustments",
+            format_points(points)
+        ))
     }
 }
 
@@ -189,11 +197,16 @@ impl RunState {
         for row in &mut gradebook.rows {
             row.caveats = [gradebook.caveats.clone(), self.caveats_of(row)].concat();
         }
-        let is_new = |id: &&String| {
-            gradebook.rows.iter().all(|row| row.member.submission.as_ref() != Some(id))
-        };
-        let count = gradebook.rows.iter().filter(|row| row.caveats != gradebook.caveats).count()
-            + self.changes.submissions.iter().filter(is_new).count();
+
+        // A new submission has no row yet.
+        let rows = &gradebook.rows;
+        let stale = rows.iter().filter(|row| row.caveats != gradebook.caveats);
+        let missing = self
+            .changes
+            .submissions
+            .iter()
+            .filter(|id| rows.iter().all(|row| row.member.submission.as_ref() != Some(*id)));
+        let count = stale.count() + missing.count();
         match count {
             0 => {}
             1 => gradebook.caveats.push("One student's grade is missing or stale.".to_owned()),
@@ -207,15 +220,12 @@ impl RunState {
         let mut caveats = Vec::new();
         let is_pending =
             row.student.results().any(|result| result.reason.as_deref() == Some(PENDING_REASON));
-        if is_pending
-            || row
-                .member
-                .submission
-                .as_ref()
-                .is_some_and(|id| self.changes.submissions.contains(id))
-        {
+        let has_changed =
+            row.member.submission.as_ref().is_some_and(|id| self.changes.submissions.contains(id));
+        if is_pending || has_changed {
             caveats.push(PENDING_REASON.to_owned());
         }
+
         let mut differences: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (part, result) in &row.student.parts {
             if let Some(difference) =

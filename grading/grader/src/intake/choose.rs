@@ -64,22 +64,17 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
         student_files.clone()
     };
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
+
     let all_matches =
         collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));
     let matches =
         without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
     let trees = ranked_roots(&matches);
+
     let mut chosen = Vec::new();
     let mut read_errors = collector.read_errors;
     for file in student_files.files() {
-        let best_match_in = |root: &&[String]| {
-            let tree_matches = matches
-                .iter()
-                .filter(|candidate| candidate.file == file && candidate.root() == *root);
-            // An archive may contain a file twice. The last copy wins, as it would when extracting.
-            tree_matches.max_by_key(|candidate| candidate.rank())
-        };
-        match trees.iter().find_map(best_match_in) {
+        match best_match(file, &trees, &matches) {
             Some(best) if lfs::pointer_hash(&best.candidate.bytes).is_some() => {
                 read_errors.push(format!(
                     "{} is a Git LFS pointer, and the file that it stands for cannot be found in \
@@ -99,23 +94,15 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
             None => {}
         }
     }
-    let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
-    for candidate in chosen.iter().filter(|candidate| is_workspace && !candidate.is_full_match) {
-        extracted.notes.push(format!(
-            "{} is not in its usual place; {} was used instead.",
-            candidate.file,
-            candidate.display_path()
-        ));
-    }
+
+    extracted.notes.extend(misplaced_notes(&chosen, &matches));
     for note in duplicate_notes(&chosen, &matches) {
         extracted.flag(note);
     }
-    extracted.notes.extend(
-        collector
-            .anomalies
-            .iter()
-            .map(|(anomaly, (count, first))| anomaly_note(*anomaly, *count, first)),
-    );
+    for (anomaly, (count, first)) in &collector.anomalies {
+        extracted.notes.push(anomaly_note(*anomaly, *count, first));
+    }
+
     extracted.ignored = sibling_files(&chosen, &collector.other_files);
     extracted.review_reason = review_reason(&extracted, &read_errors, student_files);
     if let (Some(sources), Some(root)) = (collector.kit_sources, trees.first()) {
@@ -127,6 +114,37 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
     }
     extracted.notes.extend(read_errors);
     extracted
+}
+
+/// Returns the best match for a file in the first of these trees that has one.
+fn best_match<'a>(
+    file: &str,
+    trees: &[&[String]],
+    matches: &'a [Match<'a>],
+) -> Option<&'a Match<'a>> {
+    trees.iter().find_map(|root| {
+        let in_tree = matches.iter().filter(|found| found.file == file && found.root() == *root);
+        // An archive may contain a file twice. The last copy wins, as it would when extracting.
+        in_tree.max_by_key(|found| found.rank())
+    })
+}
+
+/// If the submission is a workspace, returns a note for each file that came from another place.
+fn misplaced_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
+    let is_workspace = matches.iter().any(|found| found.is_full_match);
+    if !is_workspace {
+        return Vec::new();
+    }
+
+    let mut notes = Vec::new();
+    for found in chosen.iter().filter(|found| !found.is_full_match) {
+        notes.push(format!(
+            "{} is not in its usual place; {} was used instead.",
+            found.file,
+            found.display_path()
+        ));
+    }
+    notes
 }
 
 /// Returns whether a submission should have this file. Most starters lack the standalone labs, so
@@ -168,17 +186,25 @@ fn add_text(chosen_match: &Match<'_>, extracted: &mut ExtractedFiles) {
 }
 
 /// Returns the workspace paths of the other Rust files that share a folder with a selected file.
-fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<String> {
-    let folder = |chosen_match: &&Match<'a>| {
-        let (_, folder) = chosen_match.candidate.path.split_last()?;
-        Some((folder.join("/"), chosen_match.file.rsplit_once('/')?.0))
-    };
-    let folders: BTreeMap<String, &'a str> = chosen.iter().filter_map(folder).collect();
-    let to_workspace_path = |other: &String| {
+fn sibling_files(chosen: &[&Match<'_>], others: &BTreeSet<String>) -> Vec<String> {
+    // Maps folders in the submission to folders in the workspace.
+    let mut folders = BTreeMap::new();
+    for found in chosen {
+        if let Some((_, folder)) = found.candidate.path.split_last()
+            && let Some((workspace_folder, _)) = found.file.rsplit_once('/')
+        {
+            folders.insert(folder.join("/"), workspace_folder);
+        }
+    }
+
+    let mut siblings = Vec::new();
+    for other in others {
         let (folder, name) = other.rsplit_once('/').unwrap_or(("", other));
-        Some(format!("{}/{name}", folders.get(folder)?))
-    };
-    others.iter().filter_map(to_workspace_path).collect()
+        if let Some(workspace_folder) = folders.get(folder) {
+            siblings.push(format!("{workspace_folder}/{name}"));
+        }
+    }
+    siblings
 }
 
 /// Finds the workspace files that best match a candidate.
@@ -188,21 +214,15 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
     if let Some(name) = components.last_mut() {
         *name = names::canonical_name(name);
     }
-    let match_file = |file: &'a str| {
-        let parts = components
-            .iter()
-            .rev()
-            .zip(file.rsplit('/'))
-            .take_while(|(left, right)| left == right)
-            .count();
-        Match {
-            file,
-            candidate,
-            matched_components: parts,
-            is_full_match: parts == file.split('/').count(),
-        }
-    };
-    let mut matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
+
+    let mut matches = Vec::new();
+    for file in student_files.files() {
+        let pairs = components.iter().rev().zip(file.rsplit('/'));
+        let matched_components = pairs.take_while(|(left, right)| left == right).count();
+        let is_full_match = matched_components == file.split('/').count();
+        matches.push(Match { file, candidate, matched_components, is_full_match });
+    }
+
     // Students' own projects may have files of the same name as a lab's.
     if let Some([.., folder]) =
         components.windows(3).rfind(|names| names[..2] == ["labs", "projects"])
@@ -214,16 +234,16 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
     if matches.len() < 2 {
         return matches;
     }
+
     // The region markers in student files name the lab.
     let text = source_text::decode(&candidate.bytes).0;
-    let has_marker = |lab: &str| text.contains(&format!("// region {lab}:"));
-    let is_in_marked_part = |file: &str| {
-        student_files.all().any(|part| {
-            has_marker(&part.lab) && part.files.iter().any(|part_file| part_file == file)
-        })
-    };
+    let marked_files: Vec<&str> = student_files
+        .all()
+        .filter(|part| text.contains(&format!("// region {}:", part.lab)))
+        .flat_map(|part| part.files.iter().map(String::as_str))
+        .collect();
     let marked: Vec<Match<'a>> =
-        matches.iter().filter(|candidate| is_in_marked_part(candidate.file)).copied().collect();
+        matches.iter().filter(|found| marked_files.contains(&found.file)).copied().collect();
     if marked.len() == 1 { marked } else { matches }
 }
 
@@ -244,18 +264,18 @@ fn without_ambiguous<'a>(matches: &[Match<'a>], notes: &mut Vec<String>) -> Vec<
 }
 
 /// Removes kit files that happen to have the same name as a student file.
-fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
+fn without_kit_files(mut matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
     let has_folders = matches.iter().any(|candidate| candidate.matched_components > 1);
     let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
-    let is_kit_file = |candidate: &Match<'_>| {
+    matches.retain(|candidate| {
         // In a workspace every package has a `src` folder, so that name does not distinguish
         // packages.
         let folders = if is_workspace { &candidate.candidate.path } else { candidate.root() };
         let is_in_kit =
             folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        !candidate.is_full_match && has_folders && is_in_kit
-    };
-    matches.into_iter().filter(|candidate| !is_kit_file(candidate)).collect()
+        candidate.is_full_match || !has_folders || !is_in_kit
+    });
+    matches
 }
 
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by
@@ -298,26 +318,26 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
             copies_by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
         }
     }
-    let note_for = |files: &Vec<Copies<'_>>| {
+
+    let mut notes = Vec::new();
+    for files in copies_by_trees.values() {
         let (first, others) = &files[0];
         let used_path = first.display_path();
         let others = names::list(others);
-        match files.len() {
-            1 => {
-                format!(
-                    "The submission contains several versions of {}: {used_path} was used, not \
-                     {others}.",
-                    first.file
-                )
-            }
+        notes.push(match files.len() {
+            1 => format!(
+                "The submission contains several versions of {}: {used_path} was used, not \
+                 {others}.",
+                first.file
+            ),
             count => format!(
                 "The submission contains several versions of {count} files. For example, \
                  {used_path} was used, not {others}. The other files were taken from the same \
                  folder."
             ),
-        }
-    };
-    copies_by_trees.values().map(note_for).collect()
+        });
+    }
+    notes
 }
 
 /// Returns a note about all unusual entries of one kind.
@@ -341,13 +361,16 @@ fn review_reason(
     read_errors: &[String],
     student_files: &StudentFiles,
 ) -> Option<String> {
-    match (extracted.files.is_empty(), read_errors) {
-        (_, [first, ..]) if !extracted.missing.is_empty() => Some(first.clone()),
-        (true, _) => {
-            let example =
-                student_files.files().first().map(|file| (*file).to_owned()).unwrap_or_default();
-            Some(format!("The submission contains none of the lab files, for example {example}."))
-        }
-        _ => None,
+    if !extracted.missing.is_empty()
+        && let Some(first) = read_errors.first()
+    {
+        return Some(first.clone());
     }
+    if extracted.files.is_empty() {
+        let example = student_files.files().first().copied().unwrap_or_default();
+        return Some(format!(
+            "The submission contains none of the lab files, for example {example}."
+        ));
+    }
+    None
 }

@@ -78,9 +78,9 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
     let display_path = path.display();
     let io_error = |error: &dyn std::fmt::Display| anyhow!("cannot read {display_path}: {error}");
     let input = std::fs::File::open(path).and_then(Input::new).map_err(|error| io_error(&error))?;
-    let pieces = match archives::detect_format(
-        &input.read_prefix(HEADER_BYTES).map_err(|error| io_error(&error))?,
-    ) {
+    let header = input.read_prefix(HEADER_BYTES).map_err(|error| io_error(&error))?;
+
+    let pieces = match archives::detect_format(&header) {
         None => return Ok(None),
         Some(ArchiveFormat::Unsupported(format)) => {
             bail!(
@@ -90,12 +90,13 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
         }
         Some(ArchiveFormat::Zip) => {
             let archive = Arc::new(input.unzip(!is_untrusted).map_err(|error| io_error(&error))?);
-            let piece_at = |index| {
+            let mut pieces = Vec::new();
+            for index in 0..archive.len() {
                 let name =
                     zip_archive::entry_name(&archive, index).map_err(|error| io_error(&error))?;
-                Ok(Piece { name, location: Location::Zipped(archive.clone(), index) })
-            };
-            (0..archive.len()).map(piece_at).collect::<anyhow::Result<_>>()?
+                pieces.push(Piece { name, location: Location::Zipped(archive.clone(), index) });
+            }
+            pieces
         }
         Some(_) if is_untrusted => return Ok(None),
         Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|error| io_error(&error))?,

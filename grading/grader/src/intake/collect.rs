@@ -32,6 +32,10 @@ const MAX_KIT_BYTES: u64 = 64 * 1024 * 1024;
 const SKIPPED_FOLDERS: [&str; 7] =
     ["target", "vendor", labs::files::COPIES_DIR, ".git", "__macosx", "node_modules", ".svn"];
 
+fn is_skipped_folder(name: &str) -> bool {
+    SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
+}
+
 /// A candidate student file.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
@@ -173,23 +177,24 @@ impl Collector {
         self.entries += 1;
         let (components, is_outside) = names::split_path(path);
         let Some(name) = components.last() else { return FileHandling::Skip };
-        if !path.ends_with(['/', '\\'])
-            && self.git.as_mut().is_some_and(|git| git.needs_file(&components))
-        {
+        let is_folder = path.ends_with(['/', '\\']);
+
+        // These files are in `.git`, which is otherwise skipped.
+        if !is_folder && self.git.as_mut().is_some_and(|git| git.needs_file(&components)) {
             return FileHandling::History;
         }
         if self.lfs_objects.contains(name) {
             return FileHandling::Source;
         }
-        if components.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
-            || path.ends_with(['/', '\\'])
-        {
+
+        if is_folder || components.iter().any(|part| is_skipped_folder(part)) {
             return FileHandling::Skip;
         }
         let attempt = numbered::attempt_of(&components);
         if self.only_attempt.zip(attempt).is_some_and(|(wanted, actual)| wanted != actual) {
             return FileHandling::Skip;
         }
+
         if is_outside {
             self.record_anomaly(Anomaly::OutsideArchive, path);
         }
@@ -200,15 +205,21 @@ impl Collector {
         if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
             self.other_files.insert(components.join("/"));
         }
-        match archives::extension_len(name) {
-            Some(_) if depth < 2 && !name.starts_with('.') => FileHandling::Archive,
-            _ if name == numbered::SETTINGS_FILE => FileHandling::Settings,
-            _ if self.kit_sources.is_some()
-                && (labs::graded::is_kit_source(name) || name == "kit.toml") =>
-            {
-                FileHandling::KitSource
-            }
-            _ => FileHandling::Skip,
+        self.classify_other(name, depth)
+    }
+
+    /// Returns how to handle a file that does not have the name of a student file.
+    fn classify_other(&self, name: &str, depth: usize) -> FileHandling {
+        if archives::extension_len(name).is_some() && depth < 2 && !name.starts_with('.') {
+            FileHandling::Archive
+        } else if name == numbered::SETTINGS_FILE {
+            FileHandling::Settings
+        } else if self.kit_sources.is_some()
+            && (labs::graded::is_kit_source(name) || name == "kit.toml")
+        {
+            FileHandling::KitSource
+        } else {
+            FileHandling::Skip
         }
     }
 
@@ -217,7 +228,7 @@ impl Collector {
         self.entries += 1;
         let name = path.rsplit('/').next().unwrap_or(path);
         (name == ".git" && (self.git.is_some() || !self.lfs_objects.is_empty()))
-            || !SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
+            || !is_skipped_folder(name)
     }
 
     /// Returns whether the limit on visited files has been reached.
@@ -254,25 +265,25 @@ impl Collector {
                     git.copy(path, reader);
                 }
             }
-            FileHandling::Archive => {
-                let max_bytes = if depth == 0 {
-                    MAX_SUBMISSION_ARCHIVE_BYTES
-                } else {
-                    MAX_NESTED_ARCHIVE_BYTES
-                };
-                match Input::copy_of(reader, max_bytes) {
-                    Ok(Some(input)) => self.read_file(path, input, depth),
-                    Ok(None) => {
-                        let problem = format!(
-                            "is larger than {} MiB and was not read. Submit it again without the \
-                             `target` folder.",
-                            max_bytes >> 20
-                        );
-                        self.reject(path, &problem);
-                    }
-                    Err(error) => self.record_io_error(path, &error),
-                }
+            FileHandling::Archive => self.read_archive(path, reader, depth),
+        }
+    }
+
+    /// Copies an archive, unless it is too large, and unpacks the copy.
+    fn read_archive(&mut self, path: &str, reader: &mut dyn Read, depth: usize) {
+        let max_bytes =
+            if depth == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
+        match Input::copy_of(reader, max_bytes) {
+            Ok(Some(input)) => self.read_file(path, input, depth),
+            Ok(None) => {
+                let problem = format!(
+                    "is larger than {} MiB and was not read. Submit it again without the `target` \
+                     folder.",
+                    max_bytes >> 20
+                );
+                self.reject(path, &problem);
             }
+            Err(error) => self.record_io_error(path, &error),
         }
     }
 
@@ -284,7 +295,7 @@ impl Collector {
         let is_whole =
             reader.take(limit).read_to_end(&mut bytes).is_ok_and(|count| (count as u64) < limit);
         self.kit_bytes += bytes.len() as u64;
-        if let Some(sources) = self.kit_sources.as_mut().filter(|_| is_whole) {
+        if is_whole && let Some(sources) = &mut self.kit_sources {
             sources.insert(names::split_path(path).0.join("/"), bytes);
         }
     }

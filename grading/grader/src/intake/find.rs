@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::SystemTime;
 
 /// The contents of a class folder or archive.
 #[derive(Clone)]
@@ -40,15 +41,10 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
             )
         })?
     };
-    let students = entries
-        .iter()
-        .filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
-    let is_one_repository = class_entries::is_student_repository(&entries)
-        && students.count() < 2
-        && class_entries::unwrap_class(entries.clone()).iter().any(|entry| entry.name == ".git");
-    if is_one_repository || class_entries::is_single_submission(&entries) {
+    if is_one_repository(&entries) || class_entries::is_single_submission(&entries) {
         return Ok(ClassContents { submissions: vec![Submission::from_path(class)], notes });
     }
+
     let mut contents = collect_submissions(class, class_entries::unwrap_class(entries), notes);
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
@@ -62,13 +58,23 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     Ok(contents)
 }
 
+/// Returns whether these are the entries of one student's repository rather than of a class.
+fn is_one_repository(entries: &[Entry]) -> bool {
+    let students = entries
+        .iter()
+        .filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
+    class_entries::is_student_repository(entries)
+        && students.count() < 2
+        && class_entries::unwrap_class(entries.to_vec()).iter().any(|entry| entry.name == ".git")
+}
+
 /// Groups the entries of a class by student.
 fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>) -> ClassContents {
     notes.extend(entries.iter().filter_map(|entry| misplaced_file_note(class, entry)));
     let metadata = entries.iter().find(|entry| is_metadata(entry));
     let metadata = metadata.and_then(|entry| read_text(entry.pieces.first()?));
     let mut metadata_by_folder = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
-    let mut ids = Ids::default();
+
     let mut submissions = Vec::new();
     for entries in group_by_student(entries, &mut notes) {
         let mut submission = latest_submission(class, entries, &mut notes);
@@ -76,26 +82,19 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         if let Some(metadata) = metadata_by_folder.remove(&folder) {
             submission.platform = Platform::Gradescope;
             submission.submitted_at = metadata.submitted_at;
-            submission.submitters = if metadata.submitters.is_empty() {
-                submission.submitters
-            } else {
-                metadata.submitters
-            };
-        } else if let (true, [Piece { location: Location::Disk(path), .. }]) =
-            (submission.platform.uses_commits(), &submission.pieces[..])
+            if !metadata.submitters.is_empty() {
+                submission.submitters = metadata.submitters;
+            }
+        } else if submission.platform.uses_commits()
+            && let Some(path) = disk_path(&submission.pieces)
         {
             submission.submitted_at = repository::last_commit_time(path);
             submission.time_source = TimeSource::Commit;
         }
         submissions.push(submission);
     }
-    let mut names: BTreeMap<String, usize> = BTreeMap::new();
-    for submission in &submissions {
-        *names.entry(base_id(submission)).or_default() += 1;
-    }
-    for submission in &mut submissions {
-        submission.id = assign_id(submission, &names, &mut ids);
-    }
+    assign_ids(&mut submissions);
+
     let missing_folders: BTreeSet<String> =
         metadata_by_folder.into_keys().map(|folder| names::display_name(&folder)).collect();
     if !missing_folders.is_empty() {
@@ -106,6 +105,19 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         ));
     }
     ClassContents { submissions, notes }
+}
+
+/// Gives every submission a unique ID.
+fn assign_ids(submissions: &mut [Submission]) {
+    let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
+    for submission in submissions.iter() {
+        *name_counts.entry(base_id(submission)).or_default() += 1;
+    }
+
+    let mut ids = Ids::default();
+    for submission in submissions {
+        submission.id = assign_id(submission, &name_counts, &mut ids);
+    }
 }
 
 /// Returns the name and number by which a platform identifies a person.
@@ -169,14 +181,23 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
         }
         _ => return None,
     };
-    let is_read = matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if path.parent() == Some(class));
-    let advice = "move it to the top level of the folder being graded, or pass it with";
-    (!is_read).then(|| {
-        format!(
-            "{name} is in a subfolder of {} and is ignored; {advice} {option}.",
-            class.display()
-        )
-    })
+    let is_read = disk_path(&entry.pieces).is_some_and(|path| path.parent() == Some(class));
+    if is_read {
+        return None;
+    }
+    Some(format!(
+        "{name} is in a subfolder of {} and is ignored; move it to the top level of the folder \
+         being graded, or pass it with {option}.",
+        class.display()
+    ))
+}
+
+/// Returns the path of a single file or folder that is not inside an archive.
+fn disk_path(pieces: &[Piece]) -> Option<&Path> {
+    match pieces {
+        [Piece { location: Location::Disk(path), .. }] => Some(path),
+        _ => None,
+    }
 }
 
 /// Groups the entries by student, together with the information in their names.
@@ -198,15 +219,17 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
                 .push(format!("{} is not a submission.{advice}", names::display_name(&entry.name)));
             continue;
         }
-        if let (Platform::Plain, Some(student)) =
-            (parsed.platform, affixes.strip(&parsed.submitter.identifiers[0]))
+
+        if let Some(student) = affixes.strip(&parsed.submitter.identifiers[0])
+            && parsed.platform == Platform::Plain
         {
-            (parsed.key, parsed.platform) = (
-                normalize(student),
-                if is_repository(&entry) { Platform::GitHub } else { Platform::Plain },
-            );
+            parsed.key = normalize(student);
+            if is_repository(&entry) {
+                parsed.platform = Platform::GitHub;
+            }
             parsed.submitter.identifiers.insert(0, student.to_owned());
         }
+
         // One student's platform ID can collide with another student's plain folder name.
         let key = (parsed.platform.uses_commits(), parsed.key.clone());
         students.entry(key).or_default().push((parsed, entry));
@@ -221,62 +244,39 @@ fn latest_submission(
     mut entries: Vec<(ParsedName, Entry)>,
     notes: &mut Vec<String>,
 ) -> Submission {
-    let modified_time_of = |entry: &Entry| match &entry.pieces[..] {
-        [Piece { location: Location::Disk(path), .. }] => {
-            std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
-        }
-        _ => None,
-    };
     entries.sort_by_cached_key(|(parsed, entry)| {
-        (parsed.submitted_at, parsed.number, modified_time_of(entry), entry.name.clone())
+        (parsed.submitted_at, parsed.number, modified_time(entry), entry.name.clone())
     });
     let (last, last_name) = entries
         .last()
         .map(|(parsed, entry)| (parsed.clone(), entry.name.clone()))
         .expect("every student has at least one entry");
-    let is_in_last_upload = |parsed: &ParsedName| match parsed.platform {
-        Platform::Moodle => true,
-        // Late and on-time files were not submitted together.
-        Platform::Canvas => parsed.late == last.late,
-        Platform::Blackboard => parsed.submitted_at == last.submitted_at,
-        _ => false,
-    };
     let (latest, earlier): (Vec<_>, Vec<_>) = entries
         .into_iter()
-        .partition(|(parsed, entry)| is_in_last_upload(parsed) || entry.name == last_name);
+        .partition(|(parsed, entry)| is_same_upload(parsed, &last) || entry.name == last_name);
     if !earlier.is_empty() {
-        let is_known = |(parsed, _): &(ParsedName, Entry)| {
-            parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
-                || parsed.number < last.number
-        };
-        let caveat = if earlier.iter().all(is_known) {
-            ""
-        } else {
-            " That is judged by the files' dates and names, so delete the others if it is wrong."
-        };
-        let earlier = earlier.iter().map(|(_, entry)| names::display_name(&entry.name)).collect();
-        notes.push(format!(
-            "{} was used because it is newer than {}.{caveat}",
-            names::display_name(&last_name),
-            names::list(&earlier)
-        ));
+        notes.push(superseded_note(&last, &last_name, &earlier));
     }
+
     let path = match &latest[..] {
-        [(_, entry)] => match &entry.pieces[..] {
-            [Piece { location: Location::Disk(path), .. }] => path.clone(),
-            _ => class.join(&entry.name),
+        [(_, entry)] => match disk_path(&entry.pieces) {
+            Some(path) => path.to_owned(),
+            None => class.join(&entry.name),
         },
         _ => class.to_owned(),
     };
     // With a folder, there is no way to tell which file was submitted last.
     let number = if latest.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
-    let pieces = latest.into_iter().flat_map(|(ParsedName { file, .. }, entry)| {
-        let keeps_name = entry.is_folder || file.is_empty();
-        let rename = move |piece: Piece| {
-            if keeps_name { piece } else { Piece { name: file.clone(), ..piece } }
-        };
-        entry.pieces.into_iter().map(rename)
-    });
+    let mut pieces = Vec::new();
+    for (parsed, entry) in latest {
+        for mut piece in entry.pieces {
+            if !entry.is_folder && !parsed.file.is_empty() {
+                piece.name.clone_from(&parsed.file);
+            }
+            pieces.push(piece);
+        }
+    }
+
     Submission {
         id: String::new(),
         path,
@@ -289,33 +289,76 @@ fn latest_submission(
         platform: last.platform,
         flags: Vec::new(),
         platform_name: last_name,
-        pieces: pieces.collect(),
+        pieces,
     }
+}
+
+fn modified_time(entry: &Entry) -> Option<SystemTime> {
+    std::fs::metadata(disk_path(&entry.pieces)?).ok()?.modified().ok()
+}
+
+/// Returns whether a file was submitted together with the `last` one.
+fn is_same_upload(parsed: &ParsedName, last: &ParsedName) -> bool {
+    match parsed.platform {
+        Platform::Moodle => true,
+        // Late and on-time files were not submitted together.
+        Platform::Canvas => parsed.late == last.late,
+        Platform::Blackboard => parsed.submitted_at == last.submitted_at,
+        _ => false,
+    }
+}
+
+/// Says that the `earlier` entries are ignored, and whether their order is a guess.
+fn superseded_note(last: &ParsedName, last_name: &str, earlier: &[(ParsedName, Entry)]) -> String {
+    let is_order_known = earlier.iter().all(|(parsed, _)| {
+        parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
+            || parsed.number < last.number
+    });
+    let caveat = if is_order_known {
+        ""
+    } else {
+        " That is judged by the files' dates and names, so delete the others if it is wrong."
+    };
+    let earlier = earlier.iter().map(|(_, entry)| names::display_name(&entry.name)).collect();
+    format!(
+        "{} was used because it is newer than {}.{caveat}",
+        names::display_name(last_name),
+        names::list(&earlier)
+    )
 }
 
 /// Returns a note about the class's submodules that have not been cloned.
 fn empty_submodules_note(class: &Path, submissions: &[Submission]) -> Option<String> {
-    let is_empty = |submission: &&Submission| {
-        submission.path.read_dir().is_ok_and(|mut entries| entries.next().is_none())
-    };
-    let ids: BTreeSet<String> =
-        submissions.iter().filter(is_empty).map(|submission| submission.id.clone()).collect();
+    let mut ids = BTreeSet::new();
+    for submission in submissions {
+        if submission.path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+            ids.insert(submission.id.clone());
+        }
+    }
+
     let has_submodules =
         class.canonicalize().ok()?.ancestors().any(|folder| folder.join(".gitmodules").is_file());
-    (has_submodules && !ids.is_empty()).then(|| {
-        format!("The folders of {} are empty. If they are submodules, run `git submodule update --init --remote`.", names::list(&ids))
-    })
+    if !has_submodules || ids.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "The folders of {} are empty. If they are submodules, run `git submodule update --init \
+         --remote`.",
+        names::list(&ids)
+    ))
 }
 
 /// Finds the common prefix and suffix of names that match no platform's pattern.
 fn common_affixes(entries: &[Entry]) -> Affixes {
-    let plain_name_of = |entry: &&Entry| {
+    let mut names = Vec::new();
+    for entry in entries {
         let parsed = platforms::parse(&entry.name, entry.is_folder);
         let is_student = entry.is_folder || archives::extension_len(&entry.name).is_some();
-        (is_student && !is_auxiliary(entry) && parsed.platform == Platform::Plain)
-            .then(|| parsed.submitter.identifiers[0].clone())
-    };
-    let names: Vec<String> = entries.iter().filter_map(|entry| plain_name_of(&entry)).collect();
+        if is_student && !is_auxiliary(entry) && parsed.platform == Platform::Plain {
+            names.push(parsed.submitter.identifiers[0].clone());
+        }
+    }
+
     // Two names with a common prefix may be a coincidence, unless they are repositories.
     let has_naming_pattern =
         names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
@@ -328,17 +371,17 @@ fn common_affixes(entries: &[Entry]) -> Affixes {
 
 /// Returns whether a file is an archive, judging by its name or first bytes.
 fn is_archive(entry: &Entry) -> bool {
-    let has_archive_header = |path: &Path| {
-        let prefix = folder::open(path)
-            .and_then(Input::new)
-            .and_then(|input| input.read_prefix(HEADER_BYTES));
-        prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
-    };
-    let looks_like_archive = || {
-        archives::extension_len(&entry.name).is_some()
-            || matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if has_archive_header(path))
-    };
-    !archives::is_document(&entry.name) && looks_like_archive()
+    if archives::is_document(&entry.name) {
+        return false;
+    }
+    archives::extension_len(&entry.name).is_some()
+        || disk_path(&entry.pieces).is_some_and(has_archive_header)
+}
+
+fn has_archive_header(path: &Path) -> bool {
+    let prefix =
+        folder::open(path).and_then(Input::new).and_then(|input| input.read_prefix(HEADER_BYTES));
+    prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
 }
 
 /// Returns the text of a small file in a class.

@@ -26,36 +26,43 @@ pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
 }
 
 /// Reads a file that may be an archive. `depth` is the number of enclosing archives.
-fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) {
+fn read_file(collector: &mut Collector, path: &str, mut input: Input, depth: usize) {
     if archives::is_document(path) {
         return;
     }
     let prefix = match input.read_prefix(HEADER_BYTES) {
         Ok(prefix) => prefix,
-        Err(error) => return collector.record_io_error(path, &error),
+        Err(error) => {
+            collector.record_io_error(path, &error);
+            return;
+        }
     };
+
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, depth),
-        Some(ArchiveFormat::Tar) => {
-            tar_archive::read_archive(collector, path, &mut { input }, depth)
-        }
+        Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut input, depth),
         Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, depth),
         Some(ArchiveFormat::Unsupported(format)) => collector.reject(
             path,
             &format!("is {format}, which is not supported. Submit it again as a zip archive."),
         ),
-        None => match collector.classify(path, depth) {
-            handling @ (FileHandling::Source
-            | FileHandling::KitSource
-            | FileHandling::Settings
-            | FileHandling::History) => collector.read(handling, path, &mut { input }, depth),
-            FileHandling::Archive | FileHandling::Skip
-                if archives::extension_len(path).is_some() || path.is_empty() =>
-            {
-                collector.reject(path, "is damaged or not an archive. Submit it again.")
+        None => read_plain_file(collector, path, input, depth),
+    }
+}
+
+/// Reads a file whose contents are not an archive, whatever its name suggests.
+fn read_plain_file(collector: &mut Collector, path: &str, mut input: Input, depth: usize) {
+    let handling = collector.classify(path, depth);
+    match handling {
+        FileHandling::Source
+        | FileHandling::KitSource
+        | FileHandling::Settings
+        | FileHandling::History => collector.read(handling, path, &mut input, depth),
+        FileHandling::Archive | FileHandling::Skip => {
+            if archives::extension_len(path).is_some() || path.is_empty() {
+                collector.reject(path, "is damaged or not an archive. Submit it again.");
             }
-            _ => {}
-        },
+        }
     }
 }
 
@@ -64,8 +71,10 @@ fn read_gzip(collector: &mut Collector, path: &str, input: Input, depth: usize) 
     let mut decoder = MultiGzDecoder::new(io::BufReader::new(input));
     let mut prefix = Vec::new();
     if let Err(error) = (&mut decoder).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
-        return collector.record_io_error(path, &error);
+        collector.record_io_error(path, &error);
+        return;
     }
+
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Tar) => {
             tar_archive::read_archive(

@@ -41,6 +41,7 @@ impl Sheet<'_> {
     pub(super) fn html(&self) -> String {
         let member = &self.row.member;
         let title = format!("{}: questions about {}", member.name_or_id(), self.part);
+
         let mut body = html!(
             "{}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and \
              what precedes them, but not the answers. What counts is whether they can explain \
@@ -50,44 +51,10 @@ impl Sheet<'_> {
             &title
         );
         body += caveats(&self.row.caveats);
-        if self.is_solution && !self.is_released {
-            body += html!(
-                "<p><strong>This part is identical to the reference solution, which the course has \
-                 not released.</strong> Ask the student how they arrived at it. If you did hand it \
-                 out, run <code>cargo grade release {}</code>.</p>\n",
-                self.part
-            );
-        } else if self.is_solution {
-            body += html!(
-                "<p><strong>This part is the released solution.</strong> Tell the student first \
-                 that you know this, and that the questions are about that code, which they are \
-                 expected to understand.</p>\n",
-            );
-        }
-        match &self.questions {
-            Ok(questions) => {
-                for (number, question) in (1..).zip(questions) {
-                    body += question_section(number, question);
-                }
-            }
-            Err(error) => {
-                body += html!(
-                    "<p>There are no questions: {}. Ask what the student tried, and what the last \
-                     failing test reports.</p>\n",
-                    format!("{error:#}")
-                );
-            }
-        }
-        if let Some(Task { task, location, risks, .. }) = self.task {
-            body += html!(
-                "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what \
-                 could break?</p>\n\
-                 <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
-                 <div class=\"room\"></div>\n</section>\n",
-                task,
-                location,
-                risks
-            );
+        body += self.solution_notice();
+        body += self.question_sections();
+        if let Some(task) = self.task {
+            body += task_section(task);
         }
         body += html!(
             "<p>To record the result without changing points, visible only to you and the student, \
@@ -99,6 +66,41 @@ impl Sheet<'_> {
         page(&title, body)
     }
 
+    /// Tells the examiner if the student's code is the reference solution.
+    fn solution_notice(&self) -> Html {
+        if !self.is_solution {
+            Html::default()
+        } else if self.is_released {
+            html!(
+                "<p><strong>This part is the released solution.</strong> Tell the student first \
+                 that you know this, and that the questions are about that code, which they are \
+                 expected to understand.</p>\n",
+            )
+        } else {
+            html!(
+                "<p><strong>This part is identical to the reference solution, which the course has \
+                 not released.</strong> Ask the student how they arrived at it. If you did hand it \
+                 out, run <code>cargo grade release {}</code>.</p>\n",
+                self.part
+            )
+        }
+    }
+
+    /// Returns the questions, or the reason why there are none.
+    fn question_sections(&self) -> Html {
+        match &self.questions {
+            Ok(questions) => (1..)
+                .zip(questions)
+                .map(|(number, question)| question_section(number, question))
+                .collect(),
+            Err(error) => html!(
+                "<p>There are no questions: {}. Ask what the student tried, and what the last \
+                 failing test reports.</p>\n",
+                format!("{error:#}")
+            ),
+        }
+    }
+
     /// Returns the code with line numbers, because the student's own copy may have changed since.
     /// Only the files that the questions name are printed on paper.
     fn listings(&self) -> Html {
@@ -108,6 +110,7 @@ impl Sheet<'_> {
         let locations = questions.iter().flat_map(|question| &question.lines).chain(choices);
         let names: Vec<&str> =
             locations.filter_map(|location| Some(location.rsplit_once(':')?.0)).collect();
+
         let mut html = Html::default();
         for (path, bytes) in &self.code {
             let class = if names.contains(&path.rsplit('/').next().unwrap_or(path)) {
@@ -125,6 +128,23 @@ impl Sheet<'_> {
     }
 }
 
+fn task_section(task: &Task) -> Html {
+    html!(
+        "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could \
+         break?</p>\n\
+         <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
+         <div class=\"room\"></div>\n</section>\n",
+        &task.task,
+        &task.location,
+        &task.risks
+    )
+}
+
+/// Returns nothing for a question without a diagram.
+fn render_diagram(text: &str) -> Html {
+    if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) }
+}
+
 fn question_section(number: usize, question: &Question) -> Html {
     let Question {
         test,
@@ -137,9 +157,7 @@ fn question_section(number: usize, question: &Question) -> Html {
         lines,
         source,
     } = question;
-    // Some questions have no diagram.
-    let render_diagram =
-        |text: &str| if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) };
+
     let mut html = html!(
         "<section>\n<h2>{}</h2>\n{}<p>{}</p>\n<ol>\n",
         number,
@@ -149,6 +167,7 @@ fn question_section(number: usize, question: &Question) -> Html {
     for choice in choices {
         html += html!("<li>{}</li>\n", render_inline_code(&choice.text));
     }
+
     html += html!(
         "</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n",
         correct_index + 1
@@ -157,6 +176,7 @@ fn question_section(number: usize, question: &Question) -> Html {
     for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != correct_index + 1) {
         html += html!("<p>{} {}</p>\n", number, render_inline_code(&choice.reason));
     }
+
     html += html!("<p>Relevant lines: {}.", lines.join(", "));
     if !source.is_empty() {
         html += html!(" Further reading: {}.", source);

@@ -153,7 +153,7 @@ impl ClassList {
     ) -> anyhow::Result<Vec<u64>> {
         let mut lines = Vec::new();
         for row in table.rows.iter().filter(|row| !table.is_staff(row)) {
-            let line = row.position().map_or(0, csv::Position::line);
+            let line = line_of(row);
             let with_line_number = |error| anyhow!(", line {line}: {error:#}");
             let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
             person.standing.has_left = standing::has_left(&table.titles, row);
@@ -233,22 +233,27 @@ impl Table {
         let first_line = text.lines().next().unwrap_or_default().trim();
         let declared_delimiter =
             first_line.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let delimiters = match declared_delimiter {
+            Some(delimiter) => vec![delimiter],
+            None => DELIMITERS.to_vec(),
+        };
+
+        // The delimiter that yields the most known columns wins.
         let mut best: Option<Table> = None;
         let mut first_error = None;
-        for delimiter in declared_delimiter.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter])
-        {
+        for delimiter in delimiters {
             match Table::split(text, delimiter) {
-                Ok(Some(table))
-                    if best
-                        .as_ref()
-                        .is_none_or(|best| table.columns.count() > best.columns.count()) =>
-                {
-                    best = Some(table);
+                Ok(Some(table)) => {
+                    if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count())
+                    {
+                        best = Some(table);
+                    }
                 }
-                Ok(_) => {}
+                Ok(None) => {}
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
+
         match (best, first_error) {
             // Ignore an error from one delimiter if another delimiter produces a table with several
             // known columns.
@@ -274,16 +279,7 @@ impl Table {
             .records()
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| anyhow!(": {error}"))?;
-        // A quoted cell may contain line breaks. If it also contains delimiters after a line break,
-        // the closing quote is missing.
-        let has_unclosed_quote = |cell: &str| {
-            cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)))
-        };
-        let count_known_columns = |row: &StringRecord| {
-            columns::read(row).map_or(usize::MAX, |columns| {
-                if columns.identifies_people() { columns.count() } else { 0 }
-            })
-        };
+
         // The header is the first row with two known column names, or else the first row with one.
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
         let header_index = top
@@ -291,20 +287,56 @@ impl Table {
             .position(|row| count_known_columns(row) > 1)
             .or_else(|| top.iter().position(|row| count_known_columns(row) > 0));
         let Some(index) = header_index else { return Ok(None) };
-        let line = rows[index].position().map_or(0, csv::Position::line);
+        let line = line_of(&rows[index]);
         let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
         let titles = rows.drain(..=index).next_back().unwrap_or_default();
-        if let Some(row) = rows.iter().find(|row| row.iter().any(has_unclosed_quote)) {
-            let line = row.position().map_or(0, csv::Position::line);
+
+        if let Some(row) = rows.iter().find(|row| has_unclosed_quote(row, delimiter)) {
+            let line = line_of(row);
             bail!(
                 ", line {line}: missing closing quote. Delete the opening quote or add the closing \
                  one"
             );
         }
+
         let repository_column = REPOSITORY_TITLES
             .iter()
             .find_map(|title| titles.iter().position(|cell| fuzzy_key(cell) == *title));
         Ok(Some(Table { delimiter, columns, repository_column, line, titles, rows }))
+    }
+}
+
+fn line_of(row: &StringRecord) -> u64 {
+    row.position().map_or(0, csv::Position::line)
+}
+
+/// A quoted cell may contain line breaks. If it also contains delimiters after a line break, the
+/// closing quote is missing.
+fn has_unclosed_quote(row: &StringRecord, delimiter: u8) -> bool {
+    let mut continued_cells = row.iter().filter_map(|cell| cell.split_once('\n'));
+    continued_cells.any(|(_, rest)| rest.contains(char::from(delimiter)))
+}
+
+/// Returns how many known titles a row has, or 0 if none of them identifies people.
+fn count_known_columns(row: &StringRecord) -> usize {
+    match columns::read(row) {
+        Ok(columns) if columns.identifies_people() => columns.count(),
+        Ok(_) => 0,
+        // The row is taken for the header, so that its error is reported.
+        Err(_) => usize::MAX,
+    }
+}
+
+/// Joins the columns that contain parts of a person's name.
+fn full_name(columns: &Columns, row: &StringRecord) -> String {
+    let name = columns.first_cell(Field::Name, row);
+    let last = columns.first_cell(Field::Last, row);
+    if name.is_empty() {
+        format!("{} {last}", columns.first_cell(Field::First, row)).trim().to_owned()
+    } else if !last.is_empty() && !name.contains(' ') {
+        format!("{name} {last}")
+    } else {
+        name
     }
 }
 
@@ -313,29 +345,32 @@ fn parse_person(
     row: &StringRecord,
     is_last: bool,
 ) -> anyhow::Result<Option<Person>> {
-    let cell = |field| columns.first_cell(field, row);
-    let mut names = Vec::new();
+    let mut ids = Vec::new();
     let mut literal_ids = Vec::new();
     for cell in columns.cells(Field::Id, row).chain(columns.cells(Field::Login, row)) {
         let id = cells::parse_id(&cell)?;
+        if id.is_empty() {
+            continue;
+        }
         // `1.001` may be a login rather than a number with a thousands separator.
-        literal_ids.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
-        names.extend(Some(id).filter(|id| !id.is_empty()));
+        if id != cell && cell.contains('.') {
+            literal_ids.push(cell);
+        }
+        ids.push(id);
     }
-    let name = cell(Field::Name);
-    let last = cell(Field::Last);
-    let email = cell(Field::Email);
-    let name = match (name.is_empty(), last.is_empty()) {
-        (true, _) => format!("{} {last}", cell(Field::First)).trim().to_owned(),
-        (false, false) if !name.contains(' ') => format!("{name} {last}"),
-        _ => name,
+
+    let name = full_name(columns, row);
+    let email = columns.first_cell(Field::Email, row);
+    let login = email.split('@').next().unwrap_or_default();
+    let id = match ids.first() {
+        Some(id) => id.clone(),
+        None if !login.is_empty() => login.to_owned(),
+        None => name.clone(),
     };
-    let login = email.split('@').next().unwrap_or_default().to_owned();
-    let id = names
-        .first()
-        .cloned()
-        .or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
-    let Some(id) = id.filter(|id| !fuzzy_key(id).is_empty()) else { return Ok(None) };
+    if fuzzy_key(&id).is_empty() {
+        return Ok(None);
+    }
+
     let label = if name.is_empty() { &id } else { &name };
     let is_summary = email.is_empty()
         && (is_last || name.is_empty())
@@ -343,13 +378,14 @@ fn parse_person(
     if is_summary || NON_STUDENT_ROWS.contains(&fuzzy_key(&name).as_str()) {
         return Ok(None);
     }
-    let other_ids = names.into_iter().skip(1).chain(literal_ids).collect();
+
+    let other_ids = ids.into_iter().skip(1).chain(literal_ids).collect();
     Ok(Some(Person {
         id,
         name,
         email,
-        section: cell(Field::Section),
-        group: cell(Field::Group),
+        section: columns.first_cell(Field::Section, row),
+        group: columns.first_cell(Field::Group, row),
         other_ids,
         ..Person::default()
     }))

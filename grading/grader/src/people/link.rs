@@ -228,26 +228,28 @@ fn unassign_namesakes(
     owners: &mut [BTreeSet<usize>],
     notes: &mut Vec<String>,
 ) {
-    let number =
-        |index: &usize| match (submissions[*index].platform, &submissions[*index].submitters[..]) {
-            (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [identity]) => {
-                identity.identifiers.get(1)
-            }
-            _ => None,
-        };
     for (person, entry) in roster.people.iter().enumerate() {
-        let claims: Vec<usize> = (0..owners.len())
-            .filter(|index| owners[*index].iter().eq([&person]) && number(index).is_some())
-            .collect();
-        let is_confirmed =
-            |position: &usize| number(position).and_then(|number| index.by_id(number)).is_some();
-        let (confirmed, others): (Vec<usize>, Vec<usize>) =
-            claims.into_iter().partition(is_confirmed);
+        // Of the submissions that only this person claims, the class list confirms those whose
+        // number it contains.
+        let mut confirmed = Vec::new();
+        let mut others = Vec::new();
+        for (position, claimants) in owners.iter().enumerate() {
+            if claimants.iter().eq([&person])
+                && let Some(number) = platform_number(&submissions[position])
+            {
+                if index.by_id(number).is_some() {
+                    confirmed.push(position);
+                } else {
+                    others.push(position);
+                }
+            }
+        }
         if others.is_empty() || confirmed.len() + others.len() < 2 {
             continue;
         }
+
         let ids: Vec<&str> = others.iter().map(|index| submissions[*index].id.as_str()).collect();
-        let example = number(&others[0]).map_or("", String::as_str);
+        let example = platform_number(&submissions[others[0]]).unwrap_or_default();
         notes.push(format!(
             "{} may belong to {} or to another person with the same name, so it does not count \
              yet. To assign it, enter the platform's number, for example `{example}`, in the \
@@ -258,6 +260,16 @@ fn unassign_namesakes(
         for index in others {
             owners[index].remove(&person);
         }
+    }
+}
+
+/// Returns the number by which a platform identifies the only submitter.
+fn platform_number(submission: &Submission) -> Option<&str> {
+    match (submission.platform, &submission.submitters[..]) {
+        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [identity]) => {
+            identity.identifiers.get(1).map(String::as_str)
+        }
+        _ => None,
     }
 }
 

@@ -140,35 +140,52 @@ impl HostileSubmission {
         if self.file == PYTHON_CORE {
             files = Files::from([(self.file.clone(), kit.python_solution()?.into_bytes())]);
         }
-        let mut insert = |path: &str, function: &str, code: &str| {
-            let bytes = files.get_mut(path);
-            let bytes =
-                bytes.with_context(|| format!("{}: {path} is not a student file", self.name))?;
-            let mut text = String::from_utf8_lossy(bytes).into_owned();
-            let position = match function {
-                "" => Some(text.len()),
-                _ if path == PYTHON_CORE => python_body_start(&text, function),
-                _ => body_start(&text, function),
-            };
-            let position = position
-                .with_context(|| format!("{}: {path} has no function {function}", self.name))?;
-            let mut code = targets.fill_placeholders(code).replace("@TEST@", test);
-            if path == PYTHON_CORE && !function.is_empty() {
-                code = format!("        {}", code.replace('\n', "\n        "));
-            }
-            text.insert_str(position, &format!("\n{code}\n"));
-            *bytes = text.into_bytes();
-            anyhow::Ok(())
-        };
-        insert(&self.file, "", &self.extra_items)?;
-        insert(&self.file, &self.function, &self.function_prefix)?;
+
+        let mut insertions = vec![
+            (&self.file, "", &self.extra_items),
+            (&self.file, self.function.as_str(), &self.function_prefix),
+        ];
         for Insertion { file, function, code } in &self.other_insertions {
-            insert(file, function, code)?;
+            insertions.push((file, function, code));
         }
-        files.extend(
-            self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())),
-        );
+        for (path, function, code) in insertions {
+            let code = targets.fill_placeholders(code).replace("@TEST@", test);
+            self.insert(&mut files, path, function, code)?;
+        }
+
+        for (path, text) in &self.extra_files {
+            files.insert(path.clone(), text.clone().into_bytes());
+        }
         Ok(files)
+    }
+
+    /// Inserts code at the start of a function, or at the end of the file if `function` is empty.
+    fn insert(
+        &self,
+        files: &mut Files,
+        path: &str,
+        function: &str,
+        mut code: String,
+    ) -> anyhow::Result<()> {
+        let bytes = files
+            .get_mut(path)
+            .with_context(|| format!("{}: {path} is not a student file", self.name))?;
+        let mut text = String::from_utf8_lossy(bytes).into_owned();
+
+        let position = if function.is_empty() {
+            Some(text.len())
+        } else if path == PYTHON_CORE {
+            code = format!("        {}", code.replace('\n', "\n        "));
+            python_body_start(&text, function)
+        } else {
+            body_start(&text, function)
+        };
+        let position = position
+            .with_context(|| format!("{}: {path} has no function {function}", self.name))?;
+
+        text.insert_str(position, &format!("\n{code}\n"));
+        *bytes = text.into_bytes();
+        Ok(())
     }
 }
 

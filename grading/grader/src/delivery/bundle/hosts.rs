@@ -111,7 +111,6 @@ pub fn files(
     image: &str,
 ) -> std::io::Result<Files> {
     let config = grader_files.get(CONFIG_FILE).cloned().unwrap_or_default();
-    let pretty_json = |value: Value| format!("{value:#}\n").into_bytes();
     let (base, setup, platform_files) = match bundle_config.host {
         Host::Gradescope => return Ok(grader_files),
         Host::Classroom50 => {
@@ -141,14 +140,22 @@ pub fn files(
             ("autograding_image", AUTOLAB_SETUP, platform_files)
         }
     };
+
+    let mut files = Files::new();
+    for (path, bytes) in grader_files {
+        files.insert(format!("image/{path}"), bytes);
+    }
     let dockerfile =
         include_str!("hosts/Dockerfile").replace("@BASE@", base).replace("@THEN@", setup);
-    let image =
-        grader_files.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
-    let image = image.map(|(path, bytes)| (format!("image/{path}"), bytes));
-    Ok(image
-        .chain(platform_files.into_iter().map(|(path, bytes)| (path.to_owned(), bytes)))
-        .collect())
+    files.insert("image/Dockerfile".to_owned(), dockerfile.into_bytes());
+    for (path, bytes) in platform_files {
+        files.insert(path.to_owned(), bytes);
+    }
+    Ok(files)
+}
+
+fn pretty_json(value: Value) -> Vec<u8> {
+    format!("{value:#}\n").into_bytes()
 }
 
 /// Returns PrairieLearn's `info.json`. The UUID depends only on the parts, so a new bundle updates

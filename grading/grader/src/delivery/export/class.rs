@@ -50,26 +50,11 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
         "---:|".repeat(labs.len())
     );
     for row in &gradebook.rows {
-        let points = labs.iter().map(|lab| {
-            let points = row.points(lab);
-            format!("{} of {}", points.format_short(), format_points(points.max))
-        });
-        let problem = match (&row.member.submission, row.student.first_problem()) {
-            (None, _) => "no submission".to_owned(),
-            (_, None) => String::new(),
-            (_, Some(result)) => {
-                let reason = result.reason.as_deref().unwrap_or_default();
-                let first_line: String =
-                    reason.lines().next().unwrap_or_default().chars().take(200).collect();
-                format!("{}: {}", escape_markdown(&result.test), escape_markdown(&first_line))
-            }
-        };
-        let points = points.collect::<Vec<_>>().join(" | ");
-        out.push_str(&format!(
-            "| {} | {points} | {problem} |\n",
-            escape_markdown(&row.member.display_name())
-        ));
+        let name = escape_markdown(&row.member.display_name());
+        let points: Vec<String> = labs.iter().map(|lab| points_cell(row, lab)).collect();
+        out.push_str(&format!("| {name} | {} | {} |\n", points.join(" | "), problem_cell(row)));
     }
+
     if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str("\n?: some tests could not be graded and need review.\n");
     }
@@ -77,4 +62,23 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
         out.push_str(&format!("\n{}\n", escape_markdown(&note)));
     }
     out
+}
+
+fn points_cell(row: &Row, lab: &str) -> String {
+    let points = row.points(lab);
+    format!("{} of {}", points.format_short(), format_points(points.max))
+}
+
+/// Describes the first test that did not pass, in one line.
+fn problem_cell(row: &Row) -> String {
+    const MAX_REASON_CHARS: usize = 200;
+    if row.member.submission.is_none() {
+        return "no submission".to_owned();
+    }
+    let Some(result) = row.student.first_problem() else { return String::new() };
+
+    let reason = result.reason.as_deref().unwrap_or_default();
+    let first_line = reason.lines().next().unwrap_or_default();
+    let truncated: String = first_line.chars().take(MAX_REASON_CHARS).collect();
+    format!("{}: {}", escape_markdown(&result.test), escape_markdown(&truncated))
 }

@@ -40,6 +40,16 @@ impl Platform {
             Platform::Moodle => "Moodle",
         }
     }
+
+    /// Returns whether the platform imports points from a column with this title.
+    fn accepts_points(self, title: &str) -> bool {
+        match self {
+            Platform::Canvas => !CANVAS_IGNORED_TITLES.iter().any(|other| title.contains(other)),
+            Platform::Moodle => {
+                !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end))
+            }
+        }
+    }
 }
 
 /// Canvas ignores every column whose title contains one of these.
@@ -133,7 +143,9 @@ impl Sheet {
         let header_row = title_row(&table, platform).unwrap_or_default();
 
         let mut roster_table = table.clone();
-        if let (Platform::Moodle, Some(column)) = (platform, email_column(&table, header_row)) {
+        if platform == Platform::Moodle
+            && let Some(column) = email_column(&table, header_row)
+        {
             roster_table.set(header_row, column, "Email address");
         }
         let (roster, lines) =
@@ -168,8 +180,11 @@ impl Sheet {
         let scope = if part == TOTAL { "" } else { part };
         let max_grade = max_accepted_grade(&self.table, column, self.platform);
         let separator = if self.table.has_decimal_commas() { "," } else { "." };
-        let [mut replaced, mut too_high, mut ungraded, mut not_submitted, mut excused] =
-            [const { Vec::new() }; 5];
+        let mut replaced = Vec::new();
+        let mut too_high = Vec::new();
+        let mut ungraded = Vec::new();
+        let mut not_submitted = Vec::new();
+        let mut excused = Vec::new();
         let mut entered_count = 0;
 
         for (person, row) in rows_by_person {
@@ -228,7 +243,10 @@ fn parse_grade(cell: &str) -> Option<f64> {
 
 /// Returns a note that lists these people, if there are any.
 fn list_note(heading: &str, names: &[String]) -> Option<String> {
-    (!names.is_empty()).then(|| format!("{heading}: {}.", names.join(", ")))
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!("{heading}: {}.", names.join(", ")))
 }
 
 /// Returns the labs and parts for which at least one student has points.
@@ -240,22 +258,24 @@ fn graded_parts(gradebook: &Gradebook) -> Vec<String> {
 
 /// Finds the row with the column titles.
 fn title_row(table: &Table, platform: Platform) -> Option<usize> {
-    let is_title = |row: &usize| {
-        let cells = table.row(*row);
-        match platform {
-            Platform::Canvas => {
-                CANVAS_REQUIRED_TITLES.iter().all(|mark| cells.iter().any(|cell| cell == mark))
-            }
-            // The titles are localized, but every row below them has an email address in the same
-            // column.
-            Platform::Moodle => {
-                cells.len() > 2
-                    && cells.iter().all(|cell| !cell.contains('@'))
-                    && email_column(table, *row).is_some()
-            }
+    (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
+        .find(|row| is_title_row(table, *row, platform))
+}
+
+fn is_title_row(table: &Table, row: usize, platform: Platform) -> bool {
+    let cells = table.row(row);
+    match platform {
+        Platform::Canvas => {
+            CANVAS_REQUIRED_TITLES.iter().all(|mark| cells.iter().any(|cell| cell == mark))
         }
-    };
-    (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES)).find(is_title)
+        // The titles are localized, but every row below them has an email address in the same
+        // column.
+        Platform::Moodle => {
+            cells.len() > 2
+                && cells.iter().all(|cell| !cell.contains('@'))
+                && email_column(table, row).is_some()
+        }
+    }
 }
 
 /// Finds the column of email addresses below this row.
@@ -274,40 +294,45 @@ fn grade_columns(table: &Table, header_row: usize, platform: Platform) -> Vec<(u
         // Each site chooses which personal data it exports, and in which order.
         Platform::Moodle => None,
     };
-    let accepts_points = |title: &str| match platform {
-        Platform::Canvas => !CANVAS_IGNORED_TITLES.iter().any(|other| title.contains(other)),
-        Platform::Moodle => {
-            !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end))
-        }
-    };
-    let columns =
-        headers.into_iter().enumerate().skip(last_personal_column.map_or(0, |last| last + 1));
-    columns.filter(|(_, title)| !title.is_empty() && accepts_points(title)).collect()
+    let first_column = last_personal_column.map_or(0, |last| last + 1);
+
+    let columns = headers.into_iter().enumerate().skip(first_column);
+    columns.filter(|(_, title)| !title.is_empty() && platform.accepts_points(title)).collect()
 }
 
 /// Returns notes about assignments that Canvas ignores because of their titles.
 fn ignored_column_notes(table: &Table, header_row: usize, platform: Platform) -> Vec<String> {
-    let note_for = |title: String| {
-        // An assignment's title ends with its ID; the titles of Canvas's own totals do not.
-        let (_, number) = title.strip_suffix(')')?.rsplit_once(" (")?;
-        let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
-        number.bytes().all(|byte| byte.is_ascii_digit()).then(|| {
-            format!(
+    if platform != Platform::Canvas {
+        return Vec::new();
+    }
+
+    let mut notes = Vec::new();
+    for title in table.row(header_row) {
+        if is_canvas_assignment(&title)
+            && let Some(word) = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))
+        {
+            notes.push(format!(
                 "Canvas ignores the column `{title}`, because its name contains `{word}`. Rename \
                  the assignment in Canvas, and export again."
-            )
-        })
+            ));
+        }
+    }
+    notes
+}
+
+/// An assignment's title ends with its ID; the titles of Canvas's own totals do not.
+fn is_canvas_assignment(title: &str) -> bool {
+    let Some((_, id)) = title.strip_suffix(')').and_then(|rest| rest.rsplit_once(" (")) else {
+        return false;
     };
-    let headers = if platform == Platform::Canvas { table.row(header_row) } else { Vec::new() };
-    headers.into_iter().filter_map(note_for).collect()
+    id.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Returns the highest grade that the platform accepts in this column. If the column already
 /// contains a grade above the default limit, the site must have lifted that limit.
 fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
-    let grade = |row| parse_grade(&table.cell(row, column));
-    let is_unlimited =
-        (0..table.row_count()).filter_map(grade).any(|grade| grade > MOODLE_MAX_GRADE);
+    let mut grades = (0..table.row_count()).filter_map(|row| parse_grade(&table.cell(row, column)));
+    let is_unlimited = grades.any(|grade| grade > MOODLE_MAX_GRADE);
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 

@@ -12,7 +12,7 @@ use crate::delivery::cli::{
     ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments,
 };
 use crate::delivery::platforms::{self, Format};
-use crate::grades::gradebook::Gradebook;
+use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::runner::seeds;
@@ -55,29 +55,18 @@ fn export_submission(
 ) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
     let gradebook = Gradebook::load(&store)?;
-    let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
-    let row = match (&arguments.student, &gradebook.rows[..]) {
-        (None, [row]) => Some(row),
-        (None, _) => {
-            return Err(CliError::usage(format!(
-                "the grades contain {} students. Specify one, for example {}",
-                known_ids.len(),
-                known_ids.first().map_or("alice", String::as_str)
-            )));
-        }
-        (Some(id), rows) => rows.iter().find(|row| row.member.id == *id),
-    };
-    let student = arguments.student.as_deref().unwrap_or_default();
-    let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(student, &known_ids)))?;
+    let row = select_row(&gradebook, arguments.student.as_deref())?;
+
+    // The check may add caveats to the grade, so the row is read again.
     staleness::check(&store, row.member.submission.as_deref())?;
     let checked = Gradebook::load(&store)?.rows;
     let row = checked.iter().find(|other| other.member == row.member).unwrap_or(row);
     for warning in [row.caveats.clone(), row.flag_messages(), row.range_warnings()].concat() {
         note!("{warning}");
     }
+
     let row = platforms::for_student(row, &seeds::published(&store)?);
     let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
-    let fd_target = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
     if format == Format::Codegrade && fd_target(1) != fd_target(3) {
         note!(
             "CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom \
@@ -85,6 +74,28 @@ fn export_submission(
         );
     }
     write(&arguments.class, &text)
+}
+
+/// Returns this student's row. The student may be omitted if there is only one.
+fn select_row<'a>(gradebook: &'a Gradebook, student: Option<&str>) -> Result<&'a Row, CliError> {
+    let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
+    match (student, &gradebook.rows[..]) {
+        (Some(id), rows) => rows
+            .iter()
+            .find(|row| row.member.id == id)
+            .ok_or_else(|| CliError::usage(suggest::unknown_prefix(id, &known_ids))),
+        (None, [row]) => Ok(row),
+        (None, _) => Err(CliError::usage(format!(
+            "the grades contain {} students. Specify one, for example {}",
+            known_ids.len(),
+            known_ids.first().map_or("alice", String::as_str)
+        ))),
+    }
+}
+
+/// Returns what a file descriptor of this process refers to.
+fn fd_target(number: u8) -> Option<PathBuf> {
+    std::fs::read_link(format!("/dev/fd/{number}")).ok()
 }
 
 /// Writes the text to the requested file or to standard output.
@@ -110,6 +121,7 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
         &arguments.column,
         arguments.missing_is_zero,
     )?;
+
     let out = arguments.out.clone().unwrap_or_else(|| default_output_path(path));
     if out.canonicalize().is_ok_and(|out| path.canonicalize().is_ok_and(|path| path == out)) {
         return Err(CliError::usage(
@@ -125,7 +137,8 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
 /// Returns the default name of the filled file: `Grades-filled.csv` for `Grades.csv`.
 fn default_output_path(path: &Path) -> PathBuf {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let end =
-        path.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
-    path.with_file_name(format!("{stem}-filled{end}"))
+    match path.extension() {
+        Some(extension) => path.with_file_name(format!("{stem}-filled.{}", extension.display())),
+        None => path.with_file_name(format!("{stem}-filled")),
+    }
 }

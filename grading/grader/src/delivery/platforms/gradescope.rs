@@ -52,7 +52,7 @@ struct Case {
 /// grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
     let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
-    let ungraded = row.points("").ungraded;
+    let ungraded = row.total().ungraded;
     let mut lines = Vec::new();
     if ungraded > 0.0 {
         lines.push(format!(
@@ -69,7 +69,7 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
     lines.extend(notes.into_iter().cloned());
     lines.extend(row.student.score_messages(hidden));
     lines.extend(policy_lines(row, hidden));
-    let total = row.points("").points;
+    let total = row.total().points;
     let sum: f64 = tests.iter().filter_map(|test| test.score).sum();
     let score = (row.student.is_limited() || (total - sum).abs() > 0.001).then_some(total);
     tests.extend(corrections(row, hidden).into_iter().map(|correction| Case {

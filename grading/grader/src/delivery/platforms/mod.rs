@@ -97,7 +97,7 @@ fn corrections(row: &Row, hidden: &BTreeSet<String>) -> Vec<Correction> {
     }
     corrections.push(Correction {
         name: "Late penalties and adjustments".to_owned(),
-        points: round(row.points("").points - round(row.student.points("").points)),
+        points: round(row.total().points - round(row.student.points("").points)),
         is_hidden: !hidden.is_empty(),
     });
     corrections.retain(|correction| correction.points != 0.0);

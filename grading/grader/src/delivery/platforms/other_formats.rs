@@ -24,7 +24,7 @@ fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, S
 /// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and
 /// does not use up an attempt (see PrairieLearn's page on external grading).
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
-    let Points { points: total, ungraded, max } = row.points("");
+    let Points { points: total, ungraded, max } = row.total();
     if ungraded > 0.0 || max == 0.0 {
         let first = row.student.results().find(|result| result.status == Status::NotGraded);
         return prairielearn_ungraded(
@@ -195,7 +195,7 @@ pub(super) fn codegrade(row: &Row) -> Result<String, CliError> {
 
 /// Returns the total, if every test is graded.
 fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
-    let total = row.points("");
+    let total = row.total();
     let Some(ungraded) =
         row.student.results().find(|result| result.status == Status::NotGraded && result.counts())
     else {

@@ -43,25 +43,12 @@ struct Attempt<'a> {
 pub fn main() -> ExitCode {
     let mut best = None;
     for level in [Level::Full, Level::Contained, Level::Chroot] {
-        println!("{level}");
-        let findings = Sandbox::at(level).and_then(|sandbox| examine(&sandbox));
-        match &findings {
-            Err(error) => println!("  missing  {error:#}"),
-            Ok(findings) => {
-                for finding in findings {
-                    match finding.works {
-                        true => println!("  ok       {}", finding.description),
-                        false => {
-                            println!("  FAILS    {}: {}", finding.description, finding.observed)
-                        }
-                    }
-                }
-            }
-        }
-        if findings.is_ok_and(|findings| findings.iter().all(|finding| finding.works)) {
-            best = best.or(Some(level));
+        let works = report(level);
+        if works && best.is_none() {
+            best = Some(level);
         }
     }
+
     match best {
         Some(Level::Full) => println!("\nStudents' programs run in the `full` sandbox."),
         Some(Level::Chroot) => println!(
@@ -78,6 +65,27 @@ pub fn main() -> ExitCode {
         ),
     }
     if best.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Examines one level and prints the findings. Returns whether all of its protections work.
+fn report(level: Level) -> bool {
+    println!("{level}");
+    let findings = match Sandbox::at(level).and_then(|sandbox| examine(&sandbox)) {
+        Ok(findings) => findings,
+        Err(error) => {
+            println!("  missing  {error:#}");
+            return false;
+        }
+    };
+
+    for finding in &findings {
+        if finding.works {
+            println!("  ok       {}", finding.description);
+        } else {
+            println!("  FAILS    {}: {}", finding.description, finding.observed);
+        }
+    }
+    findings.iter().all(|finding| finding.works)
 }
 
 /// Checks whether a program can be started in this sandbox.
