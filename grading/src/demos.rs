@@ -5,7 +5,7 @@
 use crate::bench;
 use crate::bench::Course;
 use crate::cli::DemosArguments;
-use crate::corpus::{self, DEFAULT_PACKAGE};
+use crate::corpus::{self, DEFAULT_PACKAGE, Mutant};
 use crate::edit;
 use crate::update_status;
 use anyhow::Context;
@@ -27,54 +27,71 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let folder = bench::temporary_directory()?;
-    let mut changed = Vec::new();
+    let mut recorder =
+        Recorder { root, scratch: folder.path(), check_only: arguments.check, changed: Vec::new() };
+
     for files in &STORIES {
-        let script = root.join(DEMOS_DIR).join(format!("{}.script", files.name));
-        let mut record = |suites: &[Suite], script: &Path, side: &str| -> Result<(), CliError> {
-            let file = format!("{}.{side}.jsonl", files.name);
-            let trace = recording(suites, script, &folder.path().join(&file))?;
-            let stored_path = root.join(DEMOS_DIR).join(&file);
-            if std::fs::read(&stored_path).ok().as_ref() != Some(&trace) {
-                changed.push(format!("{DEMOS_DIR}/{file}"));
-                if !arguments.check {
-                    let write_error = |error| {
-                        CliError::failed(format!("cannot write {}: {error}", stored_path.display()))
-                    };
-                    std::fs::write(&stored_path, trace).map_err(write_error)?;
-                }
-            }
-            Ok(())
-        };
-        record(&reference, &script, "right")?;
-        let story = Story::parse(files.script)?;
-        let id = match &story.bug_source {
-            BugSource::Mutant(id) => id,
+        let name = files.name;
+        let script = root.join(DEMOS_DIR).join(format!("{name}.script"));
+        recorder.record(&reference, &script, &format!("{name}.right.jsonl"))?;
+
+        let wrong_file = format!("{name}.wrong.jsonl");
+        match &Story::parse(files.script)?.bug_source {
             BugSource::Mode(mode) => {
-                let unsafe_script = folder.path().join(format!("{}.script", files.name));
+                let unsafe_script = folder.path().join(format!("{name}.script"));
                 let text = files.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
                 std::fs::write(&unsafe_script, text)
                     .with_context(|| format!("cannot write {}", unsafe_script.display()))?;
-                record(&reference, &unsafe_script, "wrong")?;
-                continue;
+                recorder.record(&reference, &unsafe_script, &wrong_file)?;
             }
-        };
-        let mutant = mutants.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
-            CliError::usage(format!(
-                "the demo {} names the mutant {id}, which does not exist",
-                files.name
-            ))
-        })?;
-        let BuildOutcome::Suites(mutant_suites) =
-            edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
-        else {
-            return Err(CliError::failed(format!(
-                "{} does not compile, so nothing was recorded",
-                mutant.id
-            )));
-        };
-        record(&mutant_suites, &script, "wrong")?;
+            BugSource::Mutant(id) => {
+                let Some(mutant) = mutants.iter().find(|mutant| mutant.id == *id) else {
+                    return Err(CliError::usage(format!(
+                        "the demo {name} names the mutant {id}, which does not exist"
+                    )));
+                };
+                recorder.record(&build(&mut tree, mutant)?, &script, &wrong_file)?;
+            }
+        }
     }
-    Ok(update_status::finish(&changed, arguments.check, "cargo kit demos"))
+    Ok(update_status::finish(&recorder.changed, arguments.check, "cargo kit demos"))
+}
+
+fn build(tree: &mut Tree<'_>, mutant: &Mutant) -> Result<Vec<Suite>, CliError> {
+    match edit::build(tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")? {
+        BuildOutcome::Suites(suites) => Ok(suites),
+        BuildOutcome::CompileError(_) => Err(CliError::failed(format!(
+            "{} does not compile, so nothing was recorded",
+            mutant.id
+        ))),
+    }
+}
+
+/// Compares new recordings with the stored ones.
+struct Recorder<'a> {
+    root: &'a Path,
+    scratch: &'a Path,
+    check_only: bool,
+    /// The paths of the stored recordings that differed.
+    changed: Vec<String>,
+}
+
+impl Recorder<'_> {
+    /// Plays the script, and replaces the recording in `file` unless it is only to be checked.
+    fn record(&mut self, suites: &[Suite], script: &Path, file: &str) -> Result<(), CliError> {
+        let trace = recording(suites, script, &self.scratch.join(file))?;
+        let path = self.root.join(DEMOS_DIR).join(file);
+        if std::fs::read(&path).is_ok_and(|stored| stored == trace) {
+            return Ok(());
+        }
+
+        self.changed.push(format!("{DEMOS_DIR}/{file}"));
+        if self.check_only {
+            return Ok(());
+        }
+        std::fs::write(&path, trace)
+            .map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))
+    }
 }
 
 /// Runs the script with the program from these suites, and returns the trace.

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::OnceLock;
 use syn::spanned::Spanned;
-use syn::{ImplItem, Item, TraitItem, Type};
+use syn::{Ident, ImplItem, Item, ItemImpl, ItemMod, ItemTrait, TraitItem, Type};
 
 /// One edit.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -95,6 +95,14 @@ impl Source<'_> {
 /// Names and byte ranges of a file's items.
 type Items = Vec<(String, Range<usize>)>;
 
+/// Where an item is defined.
+struct Definition<'a> {
+    path: &'a str,
+    /// The text of the whole file.
+    text: &'a str,
+    range: Range<usize>,
+}
+
 impl<'a> Sources<'a> {
     /// Selects the source files among these workspace files.
     ///
@@ -133,15 +141,12 @@ impl<'a> Sources<'a> {
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
     ) -> anyhow::Result<(String, String)> {
-        if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty())
-        {
-            return Ok(((*path).to_owned(), new.clone()));
+        if old.is_empty() && self.by_path.contains_key(item.as_str()) {
+            return Ok((item.clone(), new.clone()));
         }
-        let [old, new] = [old.trim(), new.trim()];
-        let parse_fragment = |key, text| {
-            Fragment::parse(text)
-                .map_err(|_| anyhow!("`{key}` is incomplete: brackets and quotes must be balanced"))
-        };
+
+        let old = old.trim();
+        let new = new.trim();
         let fragment = parse_fragment("old", old)?;
         let replacement = parse_fragment("new", new)?;
         if fragment.tokens.is_empty() {
@@ -150,25 +155,20 @@ impl<'a> Sources<'a> {
         if fragment == replacement {
             bail!("`new` is identical to `old`, so the edit has no effect");
         }
+
         let mut files = BTreeSet::new();
         let mut occurrences = Vec::new();
-        let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
-        for (path, source) in &self.by_path {
-            let may_define = source.names.contains(name) && source.text.contains(owner);
-            if !may_define && !edited.contains_key(*path) {
-                continue;
-            }
-            let text = edited.get(*path).map_or(source.text, String::as_str);
-            let reparsed = edited.contains_key(*path).then(|| items(path, text)).transpose()?;
-            let items = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
-            for (_, range) in items.iter().filter(|(name, _)| name == item) {
-                files.insert(*path);
-                let matches = fragment.find(&text[range.clone()]);
-                occurrences.extend(matches.map(|offsets| {
-                    (*path, text, range.start + offsets.start..range.start + offsets.end)
-                }));
+        for Definition { path, text, range } in self.definitions(item, edited)? {
+            files.insert(path);
+            for offsets in fragment.find(&text[range.clone()]) {
+                occurrences.push((
+                    path,
+                    text,
+                    range.start + offsets.start..range.start + offsets.end,
+                ));
             }
         }
+
         let files = files.into_iter().collect::<Vec<_>>().join(" and ");
         match &occurrences[..] {
             [(path, text, range)] => {
@@ -182,6 +182,30 @@ impl<'a> Sources<'a> {
                 all_matches.len()
             ),
         }
+    }
+
+    /// Returns every definition of an item, taking into account the files already `edited`.
+    fn definitions<'s>(
+        &'s self,
+        item: &str,
+        edited: &'s BTreeMap<String, String>,
+    ) -> anyhow::Result<Vec<Definition<'s>>> {
+        let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
+        let mut definitions = Vec::new();
+        for (path, source) in &self.by_path {
+            // Parsing is slow, so files that do not mention the item are skipped.
+            let (text, items) = match edited.get(*path) {
+                Some(text) => (text.as_str(), &items(path, text)?),
+                None if source.names.contains(name) && source.text.contains(owner) => {
+                    (source.text, source.items(path)?)
+                }
+                None => continue,
+            };
+            for (_, range) in items.iter().filter(|(name, _)| name == item) {
+                definitions.push(Definition { path, text, range: range.clone() });
+            }
+        }
+        Ok(definitions)
     }
 
     /// Returns the error message for an unknown item.
@@ -198,6 +222,12 @@ impl<'a> Sources<'a> {
         };
         format!("no function, type or constant has this name{hint}")
     }
+}
+
+/// Tokenizes the value of an edit's `key`.
+fn parse_fragment(key: &str, text: &str) -> anyhow::Result<Fragment> {
+    Fragment::parse(text)
+        .map_err(|_| anyhow!("`{key}` is incomplete: brackets and quotes must be balanced"))
 }
 
 /// Returns the names that follow a keyword that defines an item. This is much quicker than parsing
@@ -222,42 +252,47 @@ fn items(path: &str, text: &str) -> anyhow::Result<Items> {
 
 fn collect(items: &[Item], definitions: &mut Items) {
     for item in items {
-        let name = match item {
-            Item::Fn(item) => &item.sig.ident,
-            Item::Struct(item) => &item.ident,
-            Item::Enum(item) => &item.ident,
-            Item::Const(item) => &item.ident,
-            Item::Static(item) => &item.ident,
-            Item::Type(item) => &item.ident,
-            Item::Mod(module) => {
-                collect(module.content.as_ref().map_or(&[], |(_, items)| items), definitions);
-                continue;
-            }
-            Item::Trait(owner) => {
-                for method in &owner.items {
-                    let TraitItem::Fn(method) = method else { continue };
-                    definitions.push((
-                        format!("{}::{}", owner.ident, method.sig.ident),
-                        method.span().byte_range(),
-                    ));
+        match item {
+            Item::Mod(ItemMod { content: Some((_, items)), .. }) => collect(items, definitions),
+            Item::Trait(owner) => collect_trait_methods(owner, definitions),
+            Item::Impl(block) => collect_methods(block, definitions),
+            _ => {
+                if let Some(name) = name_of(item) {
+                    definitions.push((name.to_string(), item.span().byte_range()));
                 }
-                continue;
             }
-            Item::Impl(block) => {
-                let Type::Path(owner) = &*block.self_ty else { continue };
-                let Some(owner) = owner.path.segments.last() else { continue };
-                for method in &block.items {
-                    let ImplItem::Fn(method) = method else { continue };
-                    definitions.push((
-                        format!("{}::{}", owner.ident, method.sig.ident),
-                        method.span().byte_range(),
-                    ));
-                }
-                continue;
-            }
-            _ => continue,
-        };
-        definitions.push((name.to_string(), item.span().byte_range()));
+        }
+    }
+}
+
+/// Returns the name of a function, type or constant.
+fn name_of(item: &Item) -> Option<&Ident> {
+    match item {
+        Item::Fn(item) => Some(&item.sig.ident),
+        Item::Struct(item) => Some(&item.ident),
+        Item::Enum(item) => Some(&item.ident),
+        Item::Const(item) => Some(&item.ident),
+        Item::Static(item) => Some(&item.ident),
+        Item::Type(item) => Some(&item.ident),
+        _ => None,
+    }
+}
+
+fn collect_trait_methods(owner: &ItemTrait, definitions: &mut Items) {
+    for method in &owner.items {
+        let TraitItem::Fn(method) = method else { continue };
+        let name = format!("{}::{}", owner.ident, method.sig.ident);
+        definitions.push((name, method.span().byte_range()));
+    }
+}
+
+fn collect_methods(block: &ItemImpl, definitions: &mut Items) {
+    let Type::Path(owner) = &*block.self_ty else { return };
+    let Some(owner) = owner.path.segments.last() else { return };
+    for method in &block.items {
+        let ImplItem::Fn(method) = method else { continue };
+        let name = format!("{}::{}", owner.ident, method.sig.ident);
+        definitions.push((name, method.span().byte_range()));
     }
 }
 

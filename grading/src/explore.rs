@@ -29,6 +29,7 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
             "none of these mutants has `explore = \"BOUNDS\"`, so there is nothing to explore",
         ));
     }
+
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let mut all_ok = true;
@@ -41,61 +42,67 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
                 mutant.id
             )));
         };
-        let started_at = Instant::now();
-        let exploration = explore(&suites, mutant)?;
-        let duration = started_at.elapsed().as_secs_f64();
-        let baseline =
-            mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
-        let (is_expected, message) = verdict(&exploration, baseline.as_ref());
-        all_ok &= is_expected;
-        let bounds = mutant.explore.as_deref().unwrap_or_default();
-        let mark = if is_expected { "" } else { "UNEXPECTED: " };
-        let states = HumanCount(exploration.reached.states);
-        println!("{}, within `{bounds}` ({states} states, {duration:.1} s)", mutant.id);
-        let options = textwrap::Options::new(80).initial_indent("  ").subsequent_indent("  ");
-        println!("{}", textwrap::fill(&format!("{mark}{message}"), options));
+        all_ok &= check(mutant, &suites, &reference)?;
     }
     Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns whether exploration produced the expected result, and an explanation. `reference` is set
-/// for an equivalent mutant.
-fn verdict(exploration: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
-    match (reference, &exploration.broken, &exploration.unfinished) {
-        (None, Some(violation), _) => (
-            true,
-            format!("found in a history of {} actions. {violation}.", exploration.reached.depth),
-        ),
-        (None, None, Some(reason)) => {
-            (false, format!("not found, but the search was incomplete: {reason}."))
+/// Explores a mutant, prints the result, and returns whether it is the expected one.
+fn check(mutant: &Mutant, suites: &[Suite], reference: &[Suite]) -> Result<bool, CliError> {
+    let started_at = Instant::now();
+    let exploration = explore(suites, mutant)?;
+    let duration = started_at.elapsed().as_secs_f64();
+
+    let verdict = if mutant.equivalent.is_some() {
+        expect_equivalence(&exploration, &explore(reference, mutant)?)
+    } else {
+        expect_violation(&exploration)
+    };
+    let message = match &verdict {
+        Ok(message) => message.clone(),
+        Err(message) => format!("UNEXPECTED: {message}"),
+    };
+
+    let bounds = mutant.explore.as_deref().unwrap_or_default();
+    let states = HumanCount(exploration.reached.states);
+    println!("{}, within `{bounds}` ({states} states, {duration:.1} s)", mutant.id);
+    let options = textwrap::Options::new(80).initial_indent("  ").subsequent_indent("  ");
+    println!("{}", textwrap::fill(&message, options));
+    Ok(verdict.is_ok())
+}
+
+/// Describes the violation that exploration found, or else why there is none.
+fn expect_violation(exploration: &ExploredLine) -> Result<String, String> {
+    if let Some(violation) = &exploration.broken {
+        let depth = exploration.reached.depth;
+        return Ok(format!("found in a history of {depth} actions. {violation}."));
+    }
+    match &exploration.unfinished {
+        Some(reason) => Err(format!("not found, but the search was incomplete: {reason}.")),
+        None => Err("not found, even though every state was explored.".to_owned()),
+    }
+}
+
+/// Describes the behaviour that a mutant shares with the reference, or else how they differ.
+fn expect_equivalence(
+    exploration: &ExploredLine,
+    reference: &ExploredLine,
+) -> Result<String, String> {
+    if let Some(violation) = &exploration.broken {
+        return Err(format!("declared equivalent, but it is not. {violation}."));
+    }
+    if let Some(reason) = &exploration.unfinished {
+        return Err(format!("declared equivalent, but the search was incomplete: {reason}."));
+    }
+
+    match (&exploration.reached.observed, &reference.reached.observed) {
+        (Some(actual), Some(expected)) if actual == expected => {
+            Ok(format!("equivalent: the same {} externally visible states.", HumanCount(actual.0)))
         }
-        (None, None, None) => {
-            (false, "not found, even though every state was explored.".to_owned())
-        }
-        (Some(_), Some(violation), _) => {
-            (false, format!("declared equivalent, but it is not. {violation}."))
-        }
-        (Some(_), None, Some(reason)) => {
-            (false, format!("declared equivalent, but the search was incomplete: {reason}."))
-        }
-        (Some(reference), None, None) => {
-            match (&exploration.reached.observed, &reference.reached.observed) {
-                (Some(actual), Some(expected)) if actual == expected => (
-                    true,
-                    format!(
-                        "equivalent: the same {} externally visible states.",
-                        HumanCount(actual.0)
-                    ),
-                ),
-                (actual, expected) => (
-                    false,
-                    format!(
-                        "declared equivalent, but its externally visible states are {actual:?} and \
-                         the reference's are {expected:?}."
-                    ),
-                ),
-            }
-        }
+        (actual, expected) => Err(format!(
+            "declared equivalent, but its externally visible states are {actual:?} and the \
+             reference's are {expected:?}."
+        )),
     }
 }
 
@@ -109,6 +116,7 @@ fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> 
     }
     let binary =
         binary.ok_or_else(|| CliError::usage("no crate in this workspace can be explored"))?;
+
     let bounds = mutant.explore.as_deref().unwrap_or_default();
     let spinner = spinner(String::new());
     let folder = bench::temporary_directory()?;

@@ -14,13 +14,13 @@ const LABEL_WIDTH: usize = 19;
 
 /// Returns the complete text, one package after the other.
 pub fn render_text(headers: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
-    let render_one = |header: &Header| {
+    let mut texts = Vec::new();
+    for header in headers {
         let selected = mutants.iter().zip(lines).filter(|(_, line)| line.package == header.package);
         let (mutants, lines): (Vec<_>, Vec<_>) =
             selected.map(|(mutant, line)| (mutant.clone(), line.clone())).unzip();
-        render_package(header, &mutants, &lines)
-    };
-    let texts: Vec<String> = headers.iter().map(render_one).collect();
+        texts.push(render_package(header, &mutants, &lines));
+    }
     texts.join("\n")
 }
 
@@ -156,28 +156,10 @@ fn verdict(line: &MutantLine) -> String {
 fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
     let mut out = String::new();
     for (mutant, line) in mutants.iter().zip(lines).filter(|(_, line)| !line.is_ok()) {
-        let expected = line.expect.join(" or ");
-        let description = match line.verdict {
-            MutantVerdict::Survived => format!("No scenario catches it, but {expected} should."),
-            MutantVerdict::Killed if line.equivalent => {
-                "It is declared equivalent to the reference, but it is not.".to_owned()
-            }
-            MutantVerdict::Killed if line.missed_part().is_some() => {
-                format!("It costs points, but none in {}.", line.missed_part().unwrap_or_default())
-            }
-            MutantVerdict::Killed if line.as_expected => {
-                line.luck.as_ref().and_then(Luck::describe_miss).unwrap_or_default()
-            }
-            MutantVerdict::Killed => {
-                format!("It was killed, but not by {expected}, which should have caught it.")
-            }
-            MutantVerdict::NotJudged => {
-                "It costs no points, but some scenarios gave no verdict.".to_owned()
-            }
-            MutantVerdict::NotBuilt => "It does not compile. Fix its edits.".to_owned(),
-        };
+        let description = describe_surprise(line);
         let text = format!("{}: {} ({}) {description}", line.id, mutant.description, mutant.paper);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
+
         for finding in line.findings.iter().take(3) {
             let text = format!(
                 "{} with seed {}: {}: {}",
@@ -190,11 +172,36 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
                 textwrap::Options::new(WIDTH).initial_indent("  ").subsequent_indent("    ");
             let _ = writeln!(out, "{}", textwrap::fill(&text, options));
         }
+
         for line in line.compiler_output.iter().flat_map(|errors| errors.lines()).take(20) {
             let _ = writeln!(out, "  | {line}");
         }
     }
     out
+}
+
+/// Explains in what way a result is unexpected.
+fn describe_surprise(line: &MutantLine) -> String {
+    let expected = line.expect.join(" or ");
+    match line.verdict {
+        MutantVerdict::Survived => format!("No scenario catches it, but {expected} should."),
+        MutantVerdict::Killed if line.equivalent => {
+            "It is declared equivalent to the reference, but it is not.".to_owned()
+        }
+        MutantVerdict::Killed if line.missed_part().is_some() => {
+            format!("It costs points, but none in {}.", line.missed_part().unwrap_or_default())
+        }
+        MutantVerdict::Killed if line.as_expected => {
+            line.luck.as_ref().and_then(Luck::describe_miss).unwrap_or_default()
+        }
+        MutantVerdict::Killed => {
+            format!("It was killed, but not by {expected}, which should have caught it.")
+        }
+        MutantVerdict::NotJudged => {
+            "It costs no points, but some scenarios gave no verdict.".to_owned()
+        }
+        MutantVerdict::NotBuilt => "It does not compile. Fix its edits.".to_owned(),
+    }
 }
 
 /// Returns a paragraph that says how many mutants were killed, and after how many seeds.
@@ -204,6 +211,7 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
     let count =
         |predicate: fn(&MutantLine) -> bool| bugs.iter().filter(|line| predicate(line)).count();
     let killed = count(|line| line.verdict == MutantVerdict::Killed);
+
     let mut seeds: Vec<u64> = bugs.iter().filter_map(|line| line.seeds).collect();
     seeds.sort_unstable();
     let median = match seeds.get(seeds.len().saturating_sub(1) / 2) {
@@ -215,6 +223,7 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         bugs.len(),
         header.scenarios.len()
     );
+
     for (count, label) in [
         (count(|line| line.verdict == MutantVerdict::Survived), "survived"),
         (count(|line| line.verdict == MutantVerdict::NotJudged), "not judged"),
@@ -233,6 +242,7 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
             let _ = write!(text, " {count} {label}.");
         }
     }
+
     if let Some(luck) = luck::totals(lines.iter().filter_map(|line| line.luck.as_ref())) {
         let _ = write!(text, " {luck}");
     }

@@ -33,11 +33,13 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
         Some(file) => Summary::import(root, file, total_test_count(&course.files))?,
         None => Summary::load(&course.files)?,
     };
+
     let default_path = root.join(PAGE_PATH);
     let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
         return check(&render(&all_results, &generated, &course.files), path);
     }
+
     for file in arguments.matrix.iter().chain(&arguments.variants) {
         results::import::lines(&course, file, &mut all_results)?;
     }
@@ -50,16 +52,13 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
         results::drop_deleted(&course.files, &mut all_results);
         results::save(root, &all_results)?;
     }
+
     let Some(package) = &arguments.package else {
         return write(&render(&all_results, &generated, &course.files), path);
     };
-    let results = all_results.get(package).ok_or_else(|| {
-        let packages: Vec<&str> = all_results.keys().map(String::as_str).collect();
-        CliError::usage(format!(
-            "no results for `{package}`; packages with results: {}",
-            packages.join(" and ")
-        ))
-    })?;
+    let results = package_results(&all_results, package)?;
+
+    // Only one section was requested, but the whole page must match the stored results.
     if has_new_results {
         let _ = write(&render(&all_results, &generated, &course.files), &default_path)?;
     }
@@ -70,6 +69,19 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
             Ok(ExitCode::SUCCESS)
         }
     }
+}
+
+fn package_results<'a>(
+    all_results: &'a ResultsByPackage,
+    package: &str,
+) -> Result<&'a Results, CliError> {
+    all_results.get(package).ok_or_else(|| {
+        let packages: Vec<&str> = all_results.keys().map(String::as_str).collect();
+        CliError::usage(format!(
+            "no results for `{package}`; packages with results: {}",
+            packages.join(" and ")
+        ))
+    })
 }
 
 fn write(page: &str, path: &Path) -> Result<ExitCode, CliError> {

@@ -43,22 +43,31 @@ pub struct ShrinkResult {
     pub duration_ms: u64,
 }
 
+impl ShrinkResult {
+    fn skipped(mutant: &Mutant, reason: String) -> ShrinkResult {
+        ShrinkResult {
+            id: mutant.id.clone(),
+            shrunk: None,
+            skip_reason: Some(reason),
+            is_sound: true,
+            duration_ms: 0,
+        }
+    }
+}
+
 /// Runs the command.
 pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let mutants = corpus::mutants(&course.files)?;
-    let is_selected = |mutant: &Mutant| {
+    let mut mutants = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
+    mutants.retain(|mutant| {
         mutant.equivalent.is_none()
             && arguments.package.as_ref().is_none_or(|package| *package == mutant.package)
-    };
-    let mutants: Vec<Mutant> =
-        corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?
-            .into_iter()
-            .filter(is_selected)
-            .collect();
+    });
     if mutants.is_empty() {
         return Err(CliError::usage("no mutants selected; choose others with --only or --package"));
     }
+
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     // Each mutant is built alone: a panic is identified by its line number, which other mutants
@@ -67,6 +76,7 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
         &course,
         BenchConfig { packages, changes: &[], scenarios: &[], seeds: 1, jobs },
     )?;
+
     let json = arguments.format == Format::Json;
     let bar = parallel::progress_bar(mutants.len(), "mutants");
     let work = |job: usize, mutant: &Mutant| shrink_mutant(&bench, job, mutant, arguments);
@@ -77,6 +87,7 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
         }
         results.push(result);
     })?;
+
     if !json {
         print!("{}", render_text(&results));
     }
@@ -94,31 +105,25 @@ fn shrink_mutant(
     mutant: &Mutant,
     arguments: &ShrinkArguments,
 ) -> Result<ShrinkResult, CliError> {
-    let skipped_result = |reason: String| ShrinkResult {
-        id: mutant.id.clone(),
-        shrunk: None,
-        skip_reason: Some(reason),
-        is_sound: true,
-        duration_ms: 0,
-    };
     let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
         BuildOutcome::Suites(suites) => suites,
         BuildOutcome::CompileError(_) => {
-            return Ok(skipped_result("it does not compile".to_owned()));
+            return Ok(ShrinkResult::skipped(mutant, "it does not compile".to_owned()));
         }
     };
     let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
-        let seeds = arguments.seeds;
-        return Ok(skipped_result(format!(
-            "no seeded scenario fails as expected with {seeds} seeds"
-        )));
+        let reason = format!("no seeded scenario fails as expected with {} seeds", arguments.seeds);
+        return Ok(ShrinkResult::skipped(mutant, reason));
     };
+
     let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
         Ok(shrunk) => shrunk,
-        Err(error) => return Ok(skipped_result(error.message)),
+        Err(error) => return Ok(ShrinkResult::skipped(mutant, error.message)),
     };
     let duration_ms = elapsed_ms(started_at);
+
+    // The shrunk run says nothing about the bug if the reference fails it in the same way.
     let plan = Schedule::from_shrunk(&shrunk, None).plan;
     let mut is_sound = false;
     for Suite { binary, scenarios } in &bench.reference[&mutant.package] {
@@ -127,6 +132,7 @@ fn shrink_mutant(
             is_sound = key.as_ref() != Some(&shrunk.key);
         }
     }
+
     Ok(ShrinkResult {
         id: mutant.id.clone(),
         shrunk: Some(shrunk),
@@ -146,31 +152,13 @@ fn find_failing_run<'a>(
     let mut largest = None;
     for suite in suites {
         for candidate in suite.scenarios.iter().filter(|candidate| candidate.seeded) {
-            let names = vec![candidate.name.clone()];
-            let seeds = Seeds::UntilFailure(arguments.seeds.get());
-            let request = Request { names, seeds, jobs: 1, traces: Traces::Never };
-            let mut failure = None;
-            suite.binary.run_within(&request, Some(RUN_TIMEOUT), |line| {
-                let cause = line.cause.filter(|cause| {
-                    line.verdict == RunVerdict::Fail && cause.kind != CauseKind::NotImplemented
-                });
-                if let Some(cause) = cause {
-                    let scenario = line.scenario;
-                    let seeds = line.seed + 1;
-                    let finding = Finding {
-                        scenario,
-                        seeds,
-                        observation: Observation::Failed(cause),
-                        report: None,
-                    };
-                    failure = Some((finding, line.events));
-                }
-            })?;
-            let expected =
-                |finding: &Finding| mutant.expect.iter().any(|expected| finding.matches(expected));
-            let Some((finding, events)) = failure.filter(|(finding, _)| expected(finding)) else {
+            let Some((finding, events)) = first_failure(suite, &candidate.name, arguments)? else {
                 continue;
             };
+            if !mutant.expect.iter().any(|expected| finding.matches(expected)) {
+                continue;
+            }
+
             let run = (suite, finding.scenario, finding.seeds - 1);
             if !arguments.largest {
                 return Ok(Some(run));
@@ -181,6 +169,37 @@ fn find_failing_run<'a>(
         }
     }
     Ok(largest.map(|(_, run)| run))
+}
+
+/// Runs a scenario until a seed fails. Returns the failure and the number of events in its run.
+fn first_failure(
+    suite: &Suite,
+    scenario: &str,
+    arguments: &ShrinkArguments,
+) -> Result<Option<(Finding, u64)>, CliError> {
+    let request = Request {
+        names: vec![scenario.to_owned()],
+        seeds: Seeds::UntilFailure(arguments.seeds.get()),
+        jobs: 1,
+        traces: Traces::Never,
+    };
+
+    let mut failure = None;
+    suite.binary.run_within(&request, Some(RUN_TIMEOUT), |line| {
+        if line.verdict == RunVerdict::Fail
+            && let Some(cause) = line.cause
+            && cause.kind != CauseKind::NotImplemented
+        {
+            let finding = Finding {
+                scenario: line.scenario,
+                seeds: line.seed + 1,
+                observation: Observation::Failed(cause),
+                report: None,
+            };
+            failure = Some((finding, line.events));
+        }
+    })?;
+    Ok(failure)
 }
 
 /// Returns a row for each mutant, followed by the medians. The text is at most 100 columns wide.
@@ -212,37 +231,43 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
 /// Summarizes how much the runs shrank, and how many are invalid because the reference fails them
 /// too.
 fn medians(results: &[ShrinkResult]) -> String {
-    let median_of = |field: &dyn Fn(&ShrunkLine, u64) -> u64| {
-        let values = results
-            .iter()
-            .filter_map(|result| Some(field(result.shrunk.as_ref()?, result.duration_ms)));
-        let mut values: Vec<u64> = values.collect();
-        values.sort_unstable();
-        values.get(values.len() / 2).copied().unwrap_or(0)
-    };
+    let runs: Vec<&ShrunkLine> =
+        results.iter().filter_map(|result| result.shrunk.as_ref()).collect();
     let sizes = [
-        ("events", median_of(&|run, _| run.before.events), median_of(&|run, _| run.after.events)),
-        ("faults", median_of(&|run, _| run.before.faults), median_of(&|run, _| run.after.faults)),
-        (
-            "lost or delayed messages",
-            median_of(&|run, _| run.before.losses),
-            median_of(&|run, _| run.after.losses),
-        ),
-        (
-            "clients",
-            median_of(&|run, _| run.before.clients),
-            median_of(&|run, _| run.after.clients),
-        ),
+        median_change("events", &runs, |run| (run.before.events, run.after.events)),
+        median_change("faults", &runs, |run| (run.before.faults, run.after.faults)),
+        median_change("lost or delayed messages", &runs, |run| {
+            (run.before.losses, run.after.losses)
+        }),
+        median_change("clients", &runs, |run| (run.before.clients, run.after.clients)),
     ];
-    let sizes =
-        sizes.map(|(label, before, after)| format!("{label} {before} → {after}")).join(", ");
+    let shrunk = results.iter().filter(|result| result.shrunk.is_some());
+    let duration_ms = median(shrunk.map(|result| result.duration_ms).collect());
+
     format!(
-        "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nThe reference fails in \
-         the same way on {} of the plans.\n",
-        results.iter().filter(|result| result.shrunk.is_some()).count(),
+        "\n{} of {} mutants shrunk. Medians: {}; {} runs, {:.1} s.\nThe reference fails in the \
+         same way on {} of the plans.\n",
+        runs.len(),
         results.len(),
-        median_of(&|run, _| run.runs),
-        median_of(&|_, duration_ms| duration_ms) as f64 / 1e3,
+        sizes.join(", "),
+        median(runs.iter().map(|run| run.runs).collect()),
+        duration_ms as f64 / 1e3,
         results.iter().filter(|result| !result.is_sound).count(),
     )
+}
+
+/// Formats the medians of one measure before and after shrinking.
+fn median_change(
+    label: &str,
+    runs: &[&ShrunkLine],
+    measure: fn(&ShrunkLine) -> (u64, u64),
+) -> String {
+    let (before, after) = runs.iter().map(|run| measure(run)).unzip();
+    format!("{label} {} → {}", median(before), median(after))
+}
+
+/// Returns the upper median, or 0 if there are no values.
+fn median(mut values: Vec<u64>) -> u64 {
+    values.sort_unstable();
+    values.get(values.len() / 2).copied().unwrap_or(0)
 }

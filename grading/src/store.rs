@@ -43,12 +43,14 @@ pub struct StoreMutant {
 /// Returns an error that names the file of the first invalid mutant.
 pub fn read(files: &Files) -> Result<Vec<StoreMutant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let check =
-        |(id, mutant): (String, StoreMutant)| match corpus::edited_files(&mutant.edits, &sources) {
-            Ok(_) => Ok(StoreMutant { id, ..mutant }),
-            Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, error)),
-        };
-    corpus::read(files, FOLDER)?.into_iter().map(check).collect()
+    let mut mutants = Vec::new();
+    for (id, mutant) in corpus::read::<StoreMutant>(files, FOLDER)? {
+        if let Err(error) = corpus::edited_files(&mutant.edits, &sources) {
+            return Err(corpus::invalid_file_error(FOLDER, &id, error));
+        }
+        mutants.push(StoreMutant { id, ..mutant });
+    }
+    Ok(mutants)
 }
 
 /// Runs the command.
@@ -58,6 +60,7 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         corpus::select(read(&course.files)?, |mutant| &mutant.id, &arguments.only, "mutant")?;
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let reference = tree.build_reference(STORE_PACKAGE)?;
+
     let mut survivors = 0;
     for mutant in &mutants {
         let suites =
@@ -65,6 +68,7 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();
+
         let Some(Finding { seeds, observation: Observation::Failed(cause), .. }) =
             finding.filter(Finding::kills)
         else {
@@ -72,6 +76,8 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
             survivors += 1;
             continue;
         };
+
+        // The failure counts only if the planted bug caused it.
         let seed = seeds - 1;
         if first_failure(&reference, Seeds::Only(seed))?.is_some() {
             return Err(CliError::failed(format!(
@@ -81,6 +87,7 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         }
         println!("{}: found with seed {seed}, in {seconds} s\n  {}", mutant.id, cause.sentence);
     }
+
     println!(
         "\nThe workload found {} of {} planted bugs.",
         mutants.len() - survivors,

@@ -17,30 +17,15 @@ pub const SCENARIOS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
 /// # Errors
 /// Returns an error if the table is unknown or would be empty.
 pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
-    let mut out = String::new();
-    let rows = match block_name.split_once(' ') {
+    let (header, rows) = match block_name.split_once(' ') {
         None if block_name == "points" => {
-            out.push_str("| part | tests | points |\n|---|---:|---:|\n");
-            points(&tests(files))
+            ("| part | tests | points |\n|---|---:|---:|\n", points(&tests(files)))
         }
         Some(("tests", part)) => {
-            out.push_str("| test | points | what it shows |\n|---|---:|---|\n");
-            let part = part.trim_start_matches("of ");
-            let rows = tests(files).into_iter().filter(|test| test.part == part);
-            rows.map(|Listed { name, points, sentence, .. }| {
-                format!("| `{name}` | {points} | {sentence} |")
-            })
-            .collect()
+            let rows = test_rows(part.trim_start_matches("of "), files);
+            ("| test | points | what it shows |\n|---|---:|---|\n", rows)
         }
-        Some(("rules", family)) => {
-            out.push_str("| rule | from | |\n|---|---|---|\n");
-            let is_in_family =
-                |id: &str| id.trim_end_matches(|ch: char| ch.is_ascii_digit()) == family;
-            let rules = tracecheck::rules().iter().filter(|rule| is_in_family(rule.id));
-            rules
-                .map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence))
-                .collect()
-        }
+        Some(("rules", family)) => ("| rule | from | |\n|---|---|---|\n", rule_rows(family)),
         Some(("format", part)) => {
             let table = tracecheck::reference::table(part);
             return table.with_context(|| format!("the trace format has no part `{part}`"));
@@ -49,24 +34,45 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
             let bytes = files.get(path).with_context(|| format!("{path} does not exist"))?;
             return Ok(format!("```python\n{}```\n", String::from_utf8_lossy(bytes)));
         }
-        _ => Vec::new(),
+        _ => ("", Vec::new()),
     };
     if rows.is_empty() {
         bail!("unknown table `{block_name}`; expected a part or the first letter of a rule ID");
     }
+
+    let mut out = header.to_owned();
     for row in rows {
         let _ = writeln!(out, "{row}");
     }
     Ok(out)
 }
 
+/// Returns one row per test of this part.
+fn test_rows(part: &str, files: &Files) -> Vec<String> {
+    tests(files)
+        .into_iter()
+        .filter(|test| test.part == part)
+        .map(|test| format!("| `{}` | {} | {} |", test.name, test.points, test.sentence))
+        .collect()
+}
+
+/// Returns one row per rule whose ID is `family` followed by a number.
+fn rule_rows(family: &str) -> Vec<String> {
+    tracecheck::rules()
+        .iter()
+        .filter(|rule| rule.id.trim_end_matches(|ch: char| ch.is_ascii_digit()) == family)
+        .map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence))
+        .collect()
+}
+
 /// Returns one row per part, giving its test count and total points.
 fn points(tests: &[Listed]) -> Vec<String> {
-    let parts = tests.chunk_by(|previous, next| previous.part == next.part);
-    let sum_points = |tests: &[Listed]| tests.iter().map(|test| test.points).sum::<u32>();
-    parts
-        .map(|tests| format!("| {} | {} | {} |", tests[0].part, tests.len(), sum_points(tests)))
-        .collect()
+    let mut rows = Vec::new();
+    for part in tests.chunk_by(|previous, next| previous.part == next.part) {
+        let points: u32 = part.iter().map(|test| test.points).sum();
+        rows.push(format!("| {} | {} | {points} |", part[0].part, part.len()));
+    }
+    rows
 }
 
 /// Builds the test programs, and returns their scenarios in the format of [`SCENARIOS_PATH`].

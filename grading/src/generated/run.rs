@@ -189,6 +189,7 @@ impl<'a> Runner<'a> {
             jobs: 1,
             traces: Traces::Failing { hashes: true },
         };
+
         let mut finding = None;
         let mut last_run = None;
         let termination = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
@@ -203,21 +204,20 @@ impl<'a> Runner<'a> {
             }
             true
         })?;
-        let aborted_finding = |observation| {
-            let (scenario, seed) = next_run(names, &seeds, last_run.as_ref());
-            Finding { scenario, seeds: seed + 1, observation, report: None }
-        };
-        Ok(match (finding, termination) {
-            (Some(finding), _) => Some(finding),
-            (None, Termination::Finished) => None,
-            (None, Termination::Crashed(message)) => {
-                Some(aborted_finding(Observation::Died(message)))
+        if finding.is_some() {
+            return Ok(finding);
+        }
+
+        // A program that crashes or hangs reports nothing about the run that it was in.
+        let observation = match termination {
+            Termination::Finished => return Ok(None),
+            Termination::Crashed(message) => Observation::Died(message),
+            Termination::Stopped => {
+                Observation::NotJudged(format!("no verdict within {} s", RUN_TIMEOUT.as_secs()))
             }
-            (None, Termination::Stopped) => Some(aborted_finding(Observation::NotJudged(format!(
-                "no verdict within {} s",
-                RUN_TIMEOUT.as_secs()
-            )))),
-        })
+        };
+        let (scenario, seed) = next_run(names, &seeds, last_run.as_ref());
+        Ok(Some(Finding { scenario, seeds: seed + 1, observation, report: None }))
     }
 
     fn differs(&self, line: &RunLine) -> bool {
