@@ -6,6 +6,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::{Part, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::path::Path;
 
 /// A generated mutant and its location.
@@ -73,6 +74,46 @@ struct Source {
     labs: Vec<(String, bool)>,
 }
 
+impl Source {
+    /// Parses one of a part's files, which must exist in the workspace.
+    fn parse(path: &str, part: &Part, workspace: &Files) -> Result<Source, CliError> {
+        let text = String::from_utf8_lossy(&workspace[path]).into_owned();
+        let bodies = crate::bodies(&text).map_err(|error| parse_error(path, error))?;
+        let regions = regions::find(&text).map_err(|error| parse_error(path, error.message))?;
+
+        let mut labs = Vec::new();
+        for body in &bodies {
+            let body_text = &text[body.bytes.clone()];
+            let region = regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
+            labs.push(match region {
+                Some(region) => (region.lab.clone(), true),
+                // Files without markers contain a student's own design.
+                None => (part.lab.clone(), regions.is_empty()),
+            });
+        }
+        Ok(Source { package: package_of(path, workspace), text, bodies, labs })
+    }
+}
+
+fn parse_error(path: &str, error: impl Display) -> CliError {
+    CliError::usage(format!("{path}: {error}"))
+}
+
+/// Reads the types that students' code can use.
+fn read_names(workspace: &Files) -> Names {
+    const PREFIXES: [&str; 4] =
+        ["raft/", "tracecheck/types/src/raft.rs", "kvserver/src/", "kvclient/src/"];
+
+    let mut names = Names::default();
+    for (path, bytes) in workspace {
+        let is_source = path.ends_with(".rs") && path.contains("/src/");
+        if is_source && PREFIXES.iter().any(|prefix| path.starts_with(prefix)) {
+            names.read(&String::from_utf8_lossy(bytes));
+        }
+    }
+    names
+}
+
 /// The source files of the solution.
 #[derive(Debug)]
 pub struct Sources {
@@ -102,47 +143,18 @@ impl Sources {
     /// Returns an error if a file is not valid Rust, or the list of student files cannot be read.
     pub fn read(root: &Path, workspace: &Files) -> Result<Sources, CliError> {
         let student_files = StudentFiles::load(root).map_err(CliError::usage)?;
-        let text = |path: &str| {
-            workspace.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-        };
-        let mut names = Names::default();
-        for path in workspace.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/"))
-        {
-            if ["raft/", "tracecheck/types/src/raft.rs", "kvserver/src/", "kvclient/src/"]
-                .iter()
-                .any(|prefix| path.starts_with(prefix))
-            {
-                names.read(&text(path).unwrap_or_default());
-            }
-        }
+
         let mut files = BTreeMap::new();
-        for part in student_files
-            .parts
-            .iter()
-            .filter(|part| part.scripts_for.is_none() && !part.is_python())
-        {
-            for path in &part.files {
-                let Some(text) = text(path) else { continue };
-                let parse_error =
-                    |error: &dyn std::fmt::Display| CliError::usage(format!("{path}: {error}"));
-                let bodies = crate::bodies(&text).map_err(|error| parse_error(&error))?;
-                let regions = regions::find(&text).map_err(|error| parse_error(&error.message))?;
-                let lab_of = |body: &Body| {
-                    let body_text = &text[body.bytes.clone()];
-                    let region =
-                        regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
-                    // Files without markers contain a student's own design.
-                    region.map_or_else(
-                        || (part.lab.clone(), regions.is_empty()),
-                        |region| (region.lab.clone(), true),
-                    )
-                };
-                let labs = bodies.iter().map(lab_of).collect();
-                let package = package_of(path, workspace);
-                files.entry(path.clone()).or_insert(Source { package, text, bodies, labs });
+        for part in &student_files.parts {
+            if part.scripts_for.is_some() || part.is_python() {
+                continue;
+            }
+            for path in part.files.iter().filter(|path| workspace.contains_key(*path)) {
+                let source = Source::parse(path, part, workspace)?;
+                files.entry(path.clone()).or_insert(source);
             }
         }
-        Ok(Sources { files, names, list: student_files })
+        Ok(Sources { files, names: read_names(workspace), list: student_files })
     }
 
     /// Returns a part of the course.
@@ -181,15 +193,17 @@ impl Sources {
     ) -> Result<Vec<GeneratedMutant>, CliError> {
         let mut mutants = Vec::new();
         for (path, source) in self.files.iter().filter(|(path, _)| is_selected(path)) {
-            let parse_error = |error| CliError::usage(format!("{path}: {error}"));
-            let result = crate::find(&source.text, &self.names).map_err(parse_error)?;
-            let blocks = crate::program::blocks(&source.text).map_err(parse_error)?;
-            let generated = result.mutants.into_iter().map(|mutant| {
+            let result =
+                crate::find(&source.text, &self.names).map_err(|error| parse_error(path, error))?;
+            let blocks =
+                crate::program::blocks(&source.text).map_err(|error| parse_error(path, error))?;
+
+            for mutant in result.mutants {
                 let (lab, is_student_code) = source.labs[mutant.body].clone();
                 let package = self.part(&lab).map_or("", tested_package).to_owned();
                 let function = source.bodies[mutant.body].name.clone();
                 let block = crate::program::block_name(path, &blocks, &mutant.at);
-                GeneratedMutant {
+                mutants.push(GeneratedMutant {
                     path: path.clone(),
                     block,
                     function,
@@ -197,9 +211,8 @@ impl Sources {
                     is_student_code,
                     package,
                     mutant,
-                }
-            });
-            mutants.extend(generated);
+                });
+            }
         }
         Ok(mutants)
     }

@@ -20,10 +20,16 @@ const WIDTH: usize = 80;
 /// The number of correct answers.
 #[derive(Debug, Default)]
 struct Score {
-    /// Correct answers and total questions about the student's own code.
-    own_code: (usize, usize),
-    /// Correct answers and total questions about Raft in general.
-    raft: (usize, usize),
+    /// The questions about the student's own code.
+    own_code: Tally,
+    /// The questions about Raft in general.
+    raft: Tally,
+}
+
+#[derive(Debug, Default)]
+struct Tally {
+    correct: usize,
+    total: usize,
 }
 
 /// Runs the command.
@@ -37,25 +43,30 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let seed = arguments.seed();
     let part = arguments.part.as_str();
-    let count = arguments.count.get();
     let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+
     let is_core = list.part(part).is_some_and(Part::is_core);
-    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
-        if is_core && !arguments.page && !arguments.runs {
-            let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
-            Box::new(move |number| quiz.question(number))
-        } else {
-            let mut maker = QuestionGenerator::new(
-                MutatedProgram::open(&workspace, part, arguments.changes)?,
-                part,
-                seed,
-            )?;
-            if arguments.page {
-                return run_in_browser(maker, arguments);
-            }
-            maker.set_expected_count(count);
-            Box::new(move |number| maker.question(number))
-        };
+    if is_core && !arguments.page && !arguments.runs {
+        let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
+        return run_in_terminal(|number| quiz.question(number), arguments, seed);
+    }
+
+    let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
+    let mut generator = QuestionGenerator::new(program, part, seed)?;
+    if arguments.page {
+        return run_in_browser(generator, arguments);
+    }
+    generator.set_expected_count(arguments.count.get());
+    run_in_terminal(|number| generator.question(number), arguments, seed)
+}
+
+/// Asks the questions one by one, or prints them as JSON.
+fn run_in_terminal(
+    mut next_question: impl FnMut(usize) -> Result<Option<Question>, CliError>,
+    arguments: &Arguments,
+    seed: u64,
+) -> Result<ExitCode, CliError> {
+    let count = arguments.count.get();
     let mut score = Score::default();
     for number in 1..=count {
         let Some(question) = next_question(number - 1 + arguments.first)? else {
@@ -66,6 +77,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
             println!("{}", serde_json::to_string(&question).unwrap_or_default());
             continue;
         }
+
         println!("\nQuestion {number} of {count}\n");
         print!("{}", format_question(&question));
         let Some(answer) =
@@ -74,10 +86,9 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
             break;
         };
         print!("\n{}", format_explanation(&question, answer));
-        let tally = if question.is_about_own_code { &mut score.own_code } else { &mut score.raft };
-        tally.0 += usize::from(answer == question.right);
-        tally.1 += 1;
+        score.record(&question, answer);
     }
+
     if arguments.json {
         return Ok(ExitCode::SUCCESS);
     }
@@ -108,6 +119,7 @@ fn run_in_browser(
             arguments.part
         )));
     }
+
     let file = generator.temp_dir().join("questions.json");
     std::fs::write(&file, serde_json::Value::from(questions).to_string())
         .with_context(|| format!("cannot write {}", file.display()))?;
@@ -124,11 +136,19 @@ fn run_in_browser(
 }
 
 impl Score {
+    fn record(&mut self, question: &Question, answer: usize) {
+        let tally = if question.is_about_own_code { &mut self.own_code } else { &mut self.raft };
+        tally.total += 1;
+        if answer == question.right {
+            tally.correct += 1;
+        }
+    }
+
     fn summary(&self) -> String {
         let Score { own_code, raft } = self;
         format!(
             "Correct answers: {} of {} about your own code, {} of {} about Raft.",
-            own_code.0, own_code.1, raft.0, raft.1
+            own_code.correct, own_code.total, raft.correct, raft.total
         )
     }
 }

@@ -55,14 +55,9 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let solution_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
     if arguments.reveal {
-        let text = std::fs::read_to_string(&solution_file).map_err(|_| {
-            CliError::usage(format!(
-                "no bug has been planted in {part} yet; to plant one, run `cargo labs hunt {part}`"
-            ))
-        })?;
-        print!("{text}");
-        return Ok(ExitCode::SUCCESS);
+        return reveal(&solution_file, part);
     }
+
     let default_dir =
         workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
     let folder = arguments.folder.clone().unwrap_or(default_dir);
@@ -72,12 +67,14 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
             folder.display()
         )));
     }
+
     let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
     let mut maker = QuestionGenerator::new(program, part, seed)?;
     if let Some(count) = arguments.measure {
         return measure(&mut maker, count);
     }
+
     let planted_bug = maker.find_bug(&workspace)?;
     let solution_text = format!(
         "{}\nFailing tests: {}.\n",
@@ -87,6 +84,22 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     std::fs::write(&solution_file, solution_text)
         .with_context(|| format!("cannot write {}", solution_file.display()))?;
     plant(&workspace, &planted_bug.change, maker.code(), &folder)?;
+    print_instructions(&planted_bug, &folder, part, seed);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the bug that was last planted in a part.
+fn reveal(solution_file: &Path, part: &str) -> Result<ExitCode, CliError> {
+    let text = std::fs::read_to_string(solution_file).map_err(|_| {
+        CliError::usage(format!(
+            "no bug has been planted in {part} yet; to plant one, run `cargo labs hunt {part}`"
+        ))
+    })?;
+    print!("{text}");
+    Ok(ExitCode::SUCCESS)
+}
+
+fn print_instructions(planted_bug: &PlantedBug, folder: &Path, part: &str, seed: u64) {
     println!(
         "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests \
          fail because of it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and \
@@ -99,7 +112,6 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         folder.display(),
         planted_bug.change.package,
     );
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Samples `count` bugs and prints how hard each is to find, as one line of JSON per bug.
@@ -109,21 +121,16 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
         if remaining == 0 {
             break;
         }
-        if let Some(PlantedBug {
-            change,
-            failing_tests,
-            test_count: tests,
-            broken_checks,
-            step_count: steps,
-        }) = generator.evaluate(number)?
-        {
-            let description = describe_change(&change, &generator.code().sources);
-            let line = json!({
-                "change": description, "noticed_by": failing_tests, "tests": tests, "breaks": broken_checks, "steps": steps,
-            });
-            println!("{line}");
-            remaining -= 1;
-        }
+        let Some(bug) = generator.evaluate(number)? else { continue };
+        let line = json!({
+            "change": describe_change(&bug.change, &generator.code().sources),
+            "noticed_by": bug.failing_tests,
+            "tests": bug.test_count,
+            "breaks": bug.broken_checks,
+            "steps": bug.step_count,
+        });
+        println!("{line}");
+        remaining -= 1;
     }
     Ok(ExitCode::SUCCESS)
 }

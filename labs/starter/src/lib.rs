@@ -282,46 +282,58 @@ pub fn regions_by_file(
 ) -> Result<BTreeMap<String, Vec<Region>>, Vec<String>> {
     let mut regions_by_path = BTreeMap::new();
     let mut problems = Vec::new();
-    for (path, bytes) in
-        course.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"))
-    {
-        let text = String::from_utf8_lossy(bytes);
-        let result = regions::find(&text);
-        if let Ok(regions) = &result {
-            problems.extend(invalid_blocks(path, &text, regions));
+    for (path, bytes) in course {
+        if !path.contains("/src/") || !path.ends_with(".rs") {
+            continue;
         }
-        match result {
-            Ok(regions) if regions.is_empty() => {}
+        let text = String::from_utf8_lossy(bytes);
+        match regions::find(&text) {
             Ok(regions) => {
-                let unlisted_regions =
-                    regions.iter().filter(|region| !list.owns(&region.lab, path));
-                problems.extend(unlisted_regions.map(|Region { lab, line, .. }| {
-                    format!(
-                        "{path}:{line}: this file has a {lab} region, but {} does not list it for \
-                         {lab}; list it, or move the function",
-                        student_files::PATH
-                    )
-                }));
-                regions_by_path.insert(path.clone(), regions);
+                problems.extend(invalid_blocks(path, &text, &regions));
+                problems.extend(unlisted_regions(path, &regions, list));
+                if !regions.is_empty() {
+                    regions_by_path.insert(path.clone(), regions);
+                }
             }
             Err(error) => problems.push(format!("{path}:{}: {}", error.line, error.message)),
         }
     }
+
+    // Conversely, every listed file needs a region. An earlier problem may explain why it has none.
     let list_path = student_files::PATH;
-    for (lab, file) in list.all().flat_map(|part| part.files.iter().map(|file| (&part.lab, file))) {
-        let has_region = regions_by_path
-            .get(file)
-            .is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
-        let is_reported = problems.iter().any(|message| message.starts_with(&format!("{file}:")));
-        if !course.contains_key(file) {
-            problems.push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
-        } else if !has_region && !is_reported {
-            problems.push(format!(
-                "{file}: {list_path} lists this file for {lab}, but it has no {lab} region"
-            ));
+    for Part { lab, files, .. } in list.all() {
+        for file in files {
+            let has_region = regions_by_path
+                .get(file)
+                .is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
+            let is_reported =
+                problems.iter().any(|message| message.starts_with(&format!("{file}:")));
+            if !course.contains_key(file) {
+                problems
+                    .push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
+            } else if !has_region && !is_reported {
+                problems.push(format!(
+                    "{file}: {list_path} lists this file for {lab}, but it has no {lab} region"
+                ));
+            }
         }
     }
     if problems.is_empty() { Ok(regions_by_path) } else { Err(problems) }
+}
+
+/// Returns a message for each region whose part does not list this file.
+fn unlisted_regions(path: &str, regions: &[Region], list: &StudentFiles) -> Vec<String> {
+    let mut problems = Vec::new();
+    for Region { lab, line, .. } in regions {
+        if !list.owns(lab, path) {
+            problems.push(format!(
+                "{path}:{line}: this file has a {lab} region, but {} does not list it for {lab}; \
+                 list it, or move the function",
+                student_files::PATH
+            ));
+        }
+    }
+    problems
 }
 
 /// Removes a part's blocks of solution code. [`regions_by_file`] has checked their markers.

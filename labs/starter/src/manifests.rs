@@ -18,6 +18,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         .filter_map(|path| path.strip_suffix(MANIFEST)?.strip_suffix('/'))
         .map(str::to_owned)
         .collect();
+
     let mut dependencies = BTreeSet::new();
     for package in &packages {
         let path = format!("{package}/{MANIFEST}");
@@ -27,10 +28,25 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         dependencies.extend(dependencies_of(&manifest));
         files.insert(path, manifest.to_string().into_bytes());
     }
+
     let mut manifest = parse_manifest(files, MANIFEST)?;
     let workspace = manifest["workspace"].or_insert(Item::Table(Table::new()));
-    let mut removed = BTreeSet::new();
     set_default_members(workspace, course)?;
+    let removed_members = remove_missing_members(workspace, &packages);
+    if let Some(shared) = workspace.get_mut("dependencies").and_then(Item::as_table_mut) {
+        shared.retain(|name, _| dependencies.contains(name));
+    }
+
+    let names = removed_packages(&removed_members, files, course)?;
+    remove_profiles(&mut manifest, &names);
+    remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
+    files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
+    remove_aliases(files, &names)
+}
+
+/// Removes the members that are not among `packages`, and returns their directories.
+fn remove_missing_members(workspace: &mut Item, packages: &[String]) -> BTreeSet<String> {
+    let mut removed = BTreeSet::new();
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
         members.retain(|member| {
             let directory = member.as_str().unwrap_or_default();
@@ -42,21 +58,28 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
             is_kept
         });
     }
-    if let Some(shared) = workspace.get_mut("dependencies").and_then(Item::as_table_mut) {
-        shared.retain(|name, _| dependencies.contains(name));
-    }
+    removed
+}
+
+/// Returns the names of the course's packages that the starter lacks.
+fn removed_packages(
+    removed_members: &BTreeSet<String>,
+    files: &Files,
+    course: &Files,
+) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
-    for directory in &removed {
-        let removed = parse_manifest(course, &format!("{directory}/{MANIFEST}"))?;
-        names.extend(removed["package"]["name"].as_str().map(str::to_owned));
+    for directory in removed_members {
+        let manifest = parse_manifest(course, &format!("{directory}/{MANIFEST}"))?;
+        names.extend(manifest["package"]["name"].as_str().map(str::to_owned));
     }
-    let projects = course.keys().filter(|path| !files.contains_key(*path));
-    let projects = projects.filter(|path| path.ends_with(MANIFEST));
-    names.extend(projects.filter_map(|path| project_of_file(path)).map(str::to_owned));
-    remove_profiles(&mut manifest, &names);
-    remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
-    files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
-    remove_aliases(files, &names)
+
+    // Projects are members through a pattern, so the workspace does not name them.
+    for path in course.keys() {
+        if path.ends_with(MANIFEST) && !files.contains_key(path) {
+            names.extend(project_of_file(path).map(str::to_owned));
+        }
+    }
+    Ok(names)
 }
 
 /// Makes commands without `-p` cover only the packages that students write in: the labs and their

@@ -52,16 +52,20 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
             seen_bodies: BTreeSet::new(),
             file_mutants: &mut result,
         };
+
         for input in &signature.inputs {
             if let syn::FnArg::Typed(input) = input {
                 finder.declare(&input.pat, Some(text[input.ty.span().byte_range()].to_owned()));
             }
         }
+
+        // A change that reproduces the original body is not a mutant.
         finder.seen_bodies.insert(without_spaces(&text[byte_range(block)]));
         finder.visit_block(block);
         finder.mutate_tail(block);
         index += 1;
     });
+
     result.mutants.sort_by_key(|mutant| (mutant.body, mutant.at.start, mutant.at.end));
     Ok(result)
 }

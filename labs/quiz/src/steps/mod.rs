@@ -129,6 +129,7 @@ impl StepQuiz {
     /// it runs.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
         let mut failed_replays = 0;
+        // The kinds take turns. If one has no question left, the next one is tried.
         let kinds =
             KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
         for kind in kinds {
@@ -139,15 +140,13 @@ impl StepQuiz {
                 else {
                     continue;
                 };
+
                 self.used_steps.insert(step);
                 if self.is_repeatable(step, &versions)? {
-                    let function = self.versions[version - 1].change.function.clone();
-                    for topic in [function, self.table.steps[step].kind(), without_numbers(&label)]
-                    {
-                        *self.use_counts.entry(topic).or_default() += 1;
-                    }
+                    self.count_topics(step, version, &label);
                     return Ok(Some(question));
                 }
+
                 failed_replays += 1;
                 if failed_replays == MAX_FAILED_REPLAYS {
                     return Err(CliError::usage(
@@ -158,6 +157,14 @@ impl StepQuiz {
             }
         }
         Ok(None)
+    }
+
+    /// Records what a question was about, so that later ones prefer other topics.
+    fn count_topics(&mut self, step: usize, version: usize, label: &str) {
+        let function = self.versions[version - 1].change.function.clone();
+        for topic in [function, self.table.steps[step].kind(), without_numbers(label)] {
+            *self.use_counts.entry(topic).or_default() += 1;
+        }
     }
 
     /// Returns the pairs of a step and a version that changes its outcome, best first: functions

@@ -37,42 +37,60 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     let course = Workspace::current()?;
     let list = StudentFiles::load(&course.root).map_err(CliError::usage)?;
     let mut tree = Tree::open(&course, &list)?;
+
+    let seeds = arguments.seeds.get();
     if arguments.style == Style::Open {
-        open::check(&course, &list, &mut tree, arguments.seeds.get())?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    if arguments.style == Style::Python {
-        python::check(&course, &list, &mut tree, arguments.seeds.get())?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    report(|| check_files(&course, &list))?;
-    let mut unaffected_packages = Vec::new();
-    for count in 0..=list.parts.len() {
-        report(|| check_warnings(&mut tree, list.parts.split_at(count), &unaffected_packages))?;
-        if count == 0 {
-            unaffected_packages = dependents_without_student_files(&tree, &list)?;
-        }
-    }
-    let mut program = None;
-    report(|| {
-        tree.write(&Handout { new_body: program::body, keeps_fields: true, ..Handout::default() })?;
-        program = Some(Program::build(&tree)?);
-        Ok("built the test program for all parts".to_owned())
-    })?;
-    let Some(program) = program else { return Ok(ExitCode::FAILURE) };
-    for count in 0..=list.parts.len() {
-        let (solved_parts, unsolved_parts) = list.parts.split_at(count);
-        report(|| check_scenarios(&program, solved_parts, unsolved_parts, arguments.seeds.get()))?;
+        open::check(&course, &list, &mut tree, seeds)?;
+    } else if arguments.style == Style::Python {
+        python::check(&course, &list, &mut tree, seeds)?;
+    } else {
+        report(|| check_files(&course, &list))?;
+        check_warnings_after_each_part(&list, &mut tree)?;
+        check_scenarios_after_each_part(&list, &mut tree, seeds)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn check_warnings_after_each_part(
+    list: &StudentFiles,
+    tree: &mut Tree<'_>,
+) -> Result<(), CliError> {
+    let mut unaffected_packages = Vec::new();
+    for count in 0..=list.parts.len() {
+        report(|| check_warnings(tree, list.parts.split_at(count), &unaffected_packages))?;
+        if count == 0 {
+            unaffected_packages = dependents_without_student_files(tree, list)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_scenarios_after_each_part(
+    list: &StudentFiles,
+    tree: &mut Tree<'_>,
+    seeds: u64,
+) -> Result<(), CliError> {
+    let start = Instant::now();
+    tree.write(&Handout { new_body: program::body, keeps_fields: true, ..Handout::default() })?;
+    let program = Program::build(tree)?;
+    print_result("built the test program for all parts", start);
+
+    for count in 0..=list.parts.len() {
+        let (solved_parts, unsolved_parts) = list.parts.split_at(count);
+        report(|| check_scenarios(&program, solved_parts, unsolved_parts, seeds))?;
+    }
+    Ok(())
 }
 
 /// Runs a check, and prints its result and duration.
 fn report(check: impl FnOnce() -> Result<String, CliError>) -> Result<(), CliError> {
     let start = Instant::now();
-    let summary = check()?;
-    println!("{summary} ({:.0} s)", start.elapsed().as_secs_f64());
+    print_result(&check()?, start);
     Ok(())
+}
+
+fn print_result(summary: &str, start: Instant) {
+    println!("{summary} ({:.0} s)", start.elapsed().as_secs_f64());
 }
 
 /// Checks that a starter contains no secrets, and returns its files.

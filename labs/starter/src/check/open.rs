@@ -29,28 +29,34 @@ pub(super) fn check(
         check_compiles(tree, &[])?;
         Ok("an empty core: no warnings".to_owned())
     })?;
-    report(|| {
-        let program = Program::build(tree)?;
-        let lab2_parts = list.parts.iter().filter(|part| part.lab.starts_with("lab2"));
-        let counts =
-            lab2_parts.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
-        let count: usize = counts.sum::<Result<usize, CliError>>()?;
-        Ok(format!(
-            "an empty core: all {count} scored lab 2 scenarios fail with a one-line message"
-        ))
-    })?;
-    report(|| {
-        let course_files = labs::kit_files::read(&course.root)?;
-        let others =
-            list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
-        let mut solution = files::read(&course.root, others)?;
-        solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());
-        files::write(&solution, &tree.workspace().root)?;
-        let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
-        Ok(format!(
-            "a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"
-        ))
-    })
+    report(|| check_empty_core_fails(list, tree))?;
+    report(|| check_complete_core_passes(course, list, tree, seeds))
+}
+
+fn check_empty_core_fails(list: &StudentFiles, tree: &Tree<'_>) -> Result<String, CliError> {
+    let program = Program::build(tree)?;
+    let mut count = 0;
+    for part in list.parts.iter().filter(|part| part.lab.starts_with("lab2")) {
+        count += all_fail_in_one_line(&program, "an empty core", &[], part)?;
+    }
+    Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
+}
+
+fn check_complete_core_passes(
+    course: &Workspace,
+    list: &StudentFiles,
+    tree: &Tree<'_>,
+    seeds: u64,
+) -> Result<String, CliError> {
+    let course_files = labs::kit_files::read(&course.root)?;
+    let others =
+        list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
+    let mut solution = files::read(&course.root, others)?;
+    solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());
+    files::write(&solution, &tree.workspace().root)?;
+
+    let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
+    Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
 }
 
 /// Returns the reference's server with all its modules in one file.

@@ -177,32 +177,45 @@ fn offset(word: &str) -> Option<Offset> {
 impl<'a> Fields<'a> {
     fn add(&mut self, word: &'a str) -> Result<(), DateError> {
         let lower = word.trim_end_matches('.').to_lowercase();
-        let starts_with_digit = word.starts_with(|ch: char| ch.is_ascii_digit());
+        if !word.starts_with(|ch: char| ch.is_ascii_digit()) {
+            self.add_name(word, &lower)
+        } else if word.contains(':') {
+            self.add_clock(word)
+        } else {
+            self.add_number(&lower)
+        }
+    }
+
+    /// Adds a time of day, and whatever is attached to it, as in `2026-10-01T23:59Z` or `11:59pm`.
+    fn add_clock(&mut self, word: &'a str) -> Result<(), DateError> {
+        if let Some((day, time)) = word.split_once(['T', 't']) {
+            self.add(day)?;
+            return self.add(time);
+        }
+
+        let end = word.find(|ch: char| !matches!(ch, '0'..='9' | ':' | '.')).unwrap_or(word.len());
+        let (clock, suffix) = word.split_at(end);
+        set(&mut self.clock, clock)?;
+        if suffix.is_empty() { Ok(()) } else { self.add(suffix) }
+    }
+
+    /// Adds a day, a year or a whole numeric date.
+    fn add_number(&mut self, lower: &str) -> Result<(), DateError> {
+        let ordinal = ["st", "nd", "rd", "th"].iter().find_map(|suffix| lower.strip_suffix(suffix));
+        match ordinal.unwrap_or(lower).parse() {
+            Ok(number) => {
+                self.numbers.push(number);
+                Ok(())
+            }
+            Err(_) => set(&mut self.date, numeric_date(lower, self.order)?),
+        }
+    }
+
+    /// Adds a word that does not start with a digit, such as a month, a zone or an offset.
+    fn add_name(&mut self, word: &'a str, lower: &str) -> Result<(), DateError> {
         let unknown_word_error = || DateError::UnknownWord(word.to_owned());
-        if starts_with_digit
-            && let Some((day, time)) = word.split_once(['T', 't']).filter(|_| word.contains(':'))
-        {
-            return self.add(day).and_then(|()| self.add(time));
-        }
-        if starts_with_digit && word.contains(':') {
-            let end =
-                word.find(|ch: char| !matches!(ch, '0'..='9' | ':' | '.')).unwrap_or(word.len());
-            set(&mut self.clock, &word[..end])?;
-            return if end == word.len() { Ok(()) } else { self.add(&word[end..]) };
-        }
-        if starts_with_digit {
-            let ordinal =
-                ["st", "nd", "rd", "th"].iter().find_map(|suffix| lower.strip_suffix(suffix));
-            return match ordinal.unwrap_or(&lower).parse() {
-                Ok(number) => {
-                    self.numbers.push(number);
-                    Ok(())
-                }
-                Err(_) => set(&mut self.date, numeric_date(&lower, self.order)?),
-            };
-        }
         let offset_text =
-            ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
+            ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(lower);
         match lower.replace('.', "").as_str() {
             "z" | "utc" | "gmt" => set(&mut self.offset, Offset::UTC),
             _ if offset_text.starts_with(['+', '-']) => {
@@ -266,7 +279,10 @@ pub fn parse_cell(
     let text = deunicode::deunicode(text);
     let mut fields = Fields { order, ..Fields::default() };
     let words = text.split(|ch: char| ch.is_whitespace() || ",()[]".contains(ch));
-    words.filter(|word| !word.is_empty()).try_for_each(|word| fields.add(word))?;
+    for word in words.filter(|word| !word.is_empty()) {
+        fields.add(word)?;
+    }
+
     let date = fields.date()?;
     let has_zone =
         fields.offset.is_some() || fields.zone.is_some() || fields.abbreviation.is_some();
@@ -277,17 +293,21 @@ pub fn parse_cell(
             Ok(ParsedDate::Day(date))
         };
     };
+
     let local = date.to_datetime(fields.time(clock).ok_or(DateError::Invalid)?);
     let zone = fields.zone.as_ref().unwrap_or(course_zone);
-    let zoned =
-        local.to_zoned_datetime(fields.offset.map_or_else(|| zone.clone(), TimeZone::fixed));
-    let time = zoned.map_err(|_| DateError::Invalid)?.timestamp();
+    let written_zone = match fields.offset {
+        Some(offset) => TimeZone::fixed(offset),
+        None => zone.clone(),
+    };
+    let time = local.to_zoned_datetime(written_zone).map_err(|_| DateError::Invalid)?.timestamp();
+
+    // An abbreviation, or an offset next to a named zone, must be the zone's own at that time.
     let time_in_zone = time.to_zoned_datetime(zone.clone());
-    if fields
-        .abbreviation
-        .is_some_and(|word| !time_in_zone.strftime("%Z").to_string().eq_ignore_ascii_case(word))
+    if let Some(word) = fields.abbreviation
+        && !time_in_zone.strftime("%Z").to_string().eq_ignore_ascii_case(word)
     {
-        return Err(fields.unknown_abbreviation().unwrap_or(DateError::Invalid));
+        return Err(DateError::UnknownWord(word.to_owned()));
     }
     if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != time_in_zone.offset())
     {
