@@ -5,7 +5,7 @@
 //! marker, the length and a CRC-32, so truncated and modified files are detected.
 
 use crc32fast::Hasher;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 
 /// The first line of a backup.
 const HEADER: &[u8] = b"raftlab store backup, form 1\n";
@@ -64,41 +64,49 @@ pub fn has_header(start: &[u8]) -> bool {
 /// # Errors
 /// Returns an error if the file cannot be read, is not a backup, or is truncated or modified.
 pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
-    let invalid = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
-    let mut title = [0; HEADER.len()];
-    let length = file.seek(SeekFrom::End(0))?;
+    let file_length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(0))?;
-    if length < HEADER.len() as u64 || file.read_exact(&mut title).is_err() || title != HEADER {
-        return Err(invalid(
+    let data_start = HEADER.len() as u64;
+    let mut header = [0; HEADER.len()];
+    if file_length < data_start || file.read_exact(&mut header).is_err() || header != HEADER {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
             "not a backup file. `kv backup` and `etcdctl snapshot save` create backups; use `kv \
              import` to load an export",
         ));
     }
-    let cut = "the backup is truncated or corrupted. Use another copy";
-    let length =
-        length.checked_sub(HEADER.len() as u64 + TRAILER_BYTES).ok_or_else(|| invalid(cut))?;
+
+    // Verify all data before the caller restores any of it.
+    let length = file_length.checked_sub(data_start + TRAILER_BYTES).ok_or_else(corrupted_error)?;
+    let checksum = compute_checksum((&mut file).take(length))?;
+    let mut trailer = Vec::new();
+    file.seek(SeekFrom::Start(data_start + length))?;
+    (&mut file).take(TRAILER_BYTES).read_to_end(&mut trailer)?;
+    if trailer != [&END_MARKER[..], &length.to_le_bytes(), &checksum.to_le_bytes()].concat() {
+        return Err(corrupted_error());
+    }
+
+    file.seek(SeekFrom::Start(data_start))?;
+    Ok(file.take(length))
+}
+
+fn compute_checksum(data: impl Read) -> io::Result<u32> {
     let mut hasher = Hasher::new();
-    let mut content = io::BufReader::with_capacity(1 << 20, (&mut file).take(length));
+    let mut reader = BufReader::with_capacity(1 << 20, data);
     loop {
-        let bytes = io::BufRead::fill_buf(&mut content)?;
+        let bytes = reader.fill_buf()?;
         if bytes.is_empty() {
-            break;
+            return Ok(hasher.finalize());
         }
         hasher.update(bytes);
-        let read = bytes.len();
-        io::BufRead::consume(&mut content, read);
+        let count = bytes.len();
+        reader.consume(count);
     }
-    drop(content);
-    let mut trailer = Vec::new();
-    file.seek(SeekFrom::Start(HEADER.len() as u64 + length))?;
-    (&mut file).take(TRAILER_BYTES).read_to_end(&mut trailer)?;
-    if trailer
-        != [&END_MARKER[..], &length.to_le_bytes(), &hasher.finalize().to_le_bytes()].concat()
-    {
-        return Err(invalid(cut));
-    }
-    file.seek(SeekFrom::Start(HEADER.len() as u64))?;
-    Ok(file.take(length))
+}
+
+fn corrupted_error() -> io::Error {
+    let reason = "the backup is truncated or corrupted. Use another copy";
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 #[cfg(test)]

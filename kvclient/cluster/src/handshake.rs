@@ -27,9 +27,11 @@ const MAX_HELLO_BYTES: u16 = 4096;
 /// Maximum length of a response, which contains at most an error message with two cluster names.
 /// The first two bytes of an HTTP response decode to a larger length.
 const MAX_REPLY_BYTES: u16 = 4 * MAX_HELLO_BYTES;
-/// The first bytes of a TLS client's hello, and of a TLS server's response to a plaintext client.
-/// Interpreted as a length, the latter is larger than any response with a realistic cluster name.
-const TLS_PREFIXES: [[u8; 2]; 2] = [[0x16, 0x03], [0x15, 0x03]];
+/// The first bytes of a TLS client's hello.
+const TLS_HELLO_PREFIX: [u8; 2] = [0x16, 0x03];
+/// The first bytes of a TLS server's response to a plaintext client. Interpreted as a length, they
+/// are larger than any response with a realistic cluster name.
+const TLS_ALERT_PREFIX: [u8; 2] = [0x15, 0x03];
 
 /// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -242,6 +244,11 @@ pub async fn exchange(
         .map_err(|_| invalid_data_error("the cluster name is too long"))?;
     let message = [&MAGIC[..], &PROTOCOL.to_be_bytes(), &length.to_be_bytes(), &payload].concat();
     stream.write_all(&message).await?;
+    read_reply(stream).await
+}
+
+/// Reads the response to a hello.
+async fn read_reply(stream: &mut (impl Stream + ?Sized)) -> io::Result<Reply> {
     let length = stream.read_u16().await.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => io::Error::new(
             ErrorKind::ConnectionAborted,
@@ -251,25 +258,27 @@ pub async fn exchange(
         ),
         _ => error,
     })?;
-    if length.to_be_bytes() == TLS_PREFIXES[1] {
+    if length.to_be_bytes() == TLS_ALERT_PREFIX {
         return Err(invalid_data_error(
             "the server requires TLS, but no certificate is configured. For `kv`, set --tls; for a \
              server, set --security-authority, --security-certificate and --security-key",
         ));
     }
-    let protocol_error = || {
-        invalid_data_error(
-            "unexpected response: not a raftlab server, or an incompatible version. Check the \
-             address; it may be the HTTP port",
-        )
-    };
     if length > MAX_REPLY_BYTES {
         return Err(protocol_error());
     }
+
     let mut answer = vec![0; usize::from(length)];
     stream.read_exact(&mut answer).await?;
     let (answer, extension) = split(&answer).map_err(|_| protocol_error())?;
     Ok(Reply { answer, extension })
+}
+
+fn protocol_error() -> io::Error {
+    invalid_data_error(
+        "unexpected response: not a raftlab server, or an incompatible version. Check the address; \
+         it may be the HTTP port",
+    )
 }
 
 /// Splits a message from its trailing extension.
@@ -295,7 +304,7 @@ pub async fn read_extended_hello(
 ) -> io::Result<(Hello, Vec<u8>)> {
     let mut magic = [0; MAGIC.len()];
     stream.read_exact(&mut magic).await?;
-    if magic.starts_with(&TLS_PREFIXES[0]) {
+    if magic.starts_with(&TLS_HELLO_PREFIX) {
         let reason = "rejected a TLS connection: no certificate is configured on this server. \
                       Either all servers and clients must use TLS, or none";
         warn_limited(reason);
@@ -306,6 +315,7 @@ pub async fn read_extended_hello(
             "not a raftlab client: the connection does not start with a handshake",
         ));
     }
+
     let version = stream.read_u32().await?;
     let length = stream.read_u16().await?;
     if length > MAX_HELLO_BYTES {
@@ -313,6 +323,8 @@ pub async fn read_extended_hello(
     }
     let mut payload = vec![0; usize::from(length)];
     stream.read_exact(&mut payload).await?;
+
+    // The framing is the same in every version, so the client can read this rejection.
     if version != PROTOCOL {
         let reason = format!(
             "protocol version mismatch: this server uses version {PROTOCOL}, but the client uses \

@@ -15,6 +15,8 @@ use crate::{
 use clap::{CommandFactory, Parser, Subcommand};
 use kv_cluster::Options;
 use kv_cluster::RESPONSE_TIMEOUT;
+use kv_cluster::auth::Credentials;
+use kv_cluster::lock::LockRequest;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
 use std::env;
@@ -292,6 +294,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         _ => {}
     }
+
     let folder = tls.or_else(|| env::var_os("KV_TLS").map(PathBuf::from));
     let folder = folder.or_else(|| servers::local_certificates(servers.as_deref()));
     let login::Identity { tls, credentials, fallback } = login::identity(folder.as_deref(), user)?;
@@ -300,56 +303,18 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         // The timeout limits how long to wait for the lock, not for the servers.
         total_timeout = total_timeout.max(RESPONSE_TIMEOUT);
     }
+
     let servers = servers::find(servers)?;
     let options = Options { cluster: name, timeout: total_timeout, tls, credentials };
-    let mut requester = Requester::new(servers.clone(), options.clone());
-    if requester.options.credentials.is_some()
-        && let Err(refusal) = requester.check_login().await
-    {
-        requester = Requester::new(
-            servers,
-            Options { credentials: Some(fallback.ok_or(refusal)?), ..options },
-        );
-        requester.check_login().await?;
-    }
+    let mut requester = log_in(servers, options, fallback).await?;
     requester.trace = trace;
+
     let is_status_command = matches!(command, Command::Status { .. });
     let result = match command {
-        Command::Cluster(command) => match command {
-            ClusterCommand::Join { server, address, instead_of } => {
-                let replaced =
-                    requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
-                cluster::join(
-                    &requester,
-                    requester.resolve_server(&server).await?,
-                    address,
-                    replaced,
-                )
-                .await
-            }
-            ClusterCommand::Leave { server } => {
-                cluster::leave(&requester, requester.resolve_server(&server).await?).await
-            }
-            ClusterCommand::RotateCa { finish } => rotation::rotate(&requester, finish).await,
-            ClusterCommand::Token { ttl } => cluster::token(&requester, ttl).await,
-            ClusterCommand::Peers { json } => cluster::peers(&requester, json).await,
-            ClusterCommand::MayStop { server, wait } => {
-                cluster::may_stop(&requester, requester.resolve_server(&server).await?, wait).await
-            }
-            ClusterCommand::Restart { allow_downtime, command } => {
-                restart::restart(&requester, &command, allow_downtime, timeout).await
-            }
-            ClusterCommand::Bootstrap { without } => {
-                cluster::bootstrap(&requester, requester.resolve_servers(&without).await?).await
-            }
-            ClusterCommand::FinalizeUpgrade => cluster::finalize_upgrade(&requester).await,
-            ClusterCommand::Transfer { server } => {
-                let to = requester.resolve_servers(server.as_slice()).await?.first().copied();
-                cluster::transfer(&requester, to).await
-            }
-        },
+        Command::Cluster(command) => run_cluster_command(&requester, command, timeout).await,
         command => run_store_command(&requester, command, consistency, timeout).await,
     };
+
     match result {
         Err(Failure::Cluster(reason)) if !is_status_command => {
             // The protocol for plain writes cannot report that a login is required.
@@ -361,6 +326,57 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
+/// Creates a requester and checks its credentials. If they are refused, tries `fallback`.
+async fn log_in(
+    servers: Vec<String>,
+    options: Options,
+    fallback: Option<Credentials>,
+) -> Result<Requester, Failure> {
+    let mut requester = Requester::new(servers.clone(), options.clone());
+    if requester.options.credentials.is_some()
+        && let Err(refusal) = requester.check_login().await
+    {
+        let credentials = Some(fallback.ok_or(refusal)?);
+        requester = Requester::new(servers, Options { credentials, ..options });
+        requester.check_login().await?;
+    }
+    Ok(requester)
+}
+
+async fn run_cluster_command(
+    requester: &Requester,
+    command: ClusterCommand,
+    timeout: Option<Duration>,
+) -> Result<(), Failure> {
+    match command {
+        ClusterCommand::Join { server, address, instead_of } => {
+            let replaced = requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
+            let server = requester.resolve_server(&server).await?;
+            cluster::join(requester, server, address, replaced).await
+        }
+        ClusterCommand::Leave { server } => {
+            cluster::leave(requester, requester.resolve_server(&server).await?).await
+        }
+        ClusterCommand::RotateCa { finish } => rotation::rotate(requester, finish).await,
+        ClusterCommand::Token { ttl } => cluster::token(requester, ttl).await,
+        ClusterCommand::Peers { json } => cluster::peers(requester, json).await,
+        ClusterCommand::MayStop { server, wait } => {
+            cluster::may_stop(requester, requester.resolve_server(&server).await?, wait).await
+        }
+        ClusterCommand::Restart { allow_downtime, command } => {
+            restart::restart(requester, &command, allow_downtime, timeout).await
+        }
+        ClusterCommand::Bootstrap { without } => {
+            cluster::bootstrap(requester, requester.resolve_servers(&without).await?).await
+        }
+        ClusterCommand::FinalizeUpgrade => cluster::finalize_upgrade(requester).await,
+        ClusterCommand::Transfer { server } => {
+            let to = requester.resolve_servers(server.as_slice()).await?.first().copied();
+            cluster::transfer(requester, to).await
+        }
+    }
+}
+
 /// Runs a command that needs a connection, and is not a subcommand of `kv cluster`.
 async fn run_store_command(
     requester: &Requester,
@@ -368,7 +384,6 @@ async fn run_store_command(
     consistency: Consistency,
     timeout: Option<Duration>,
 ) -> Result<(), Failure> {
-    let lock_request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
     match command {
         Command::Put { key, value, lease } => keys::put(requester, key, value, lease).await,
         Command::Get { key: prefix, json, rev, prefix: true, .. }
@@ -379,39 +394,23 @@ async fn run_store_command(
         Command::Get { key, json, raw, rev: Some(revision), .. } => {
             keys::get_at(requester, key, revision, keys::OutputFormat::new(json, raw)).await
         }
+        Command::Get { key, json, raw, rev: None, .. } => {
+            keys::get(requester, key, consistency, keys::OutputFormat::new(json, raw)).await
+        }
         Command::Txn { json } => store::txn(requester, json).await,
         Command::Watch { selection, rev, json } => {
             store::watch(requester, &selection, rev, json).await
         }
-        Command::Lease(LeaseCommand::Grant { seconds }) => {
-            show::print(&format!("{:x}\n", requester.grant(seconds).await?))
-        }
-        Command::Lease(LeaseCommand::Renew { lease }) => {
-            show::print(&format!("{} s\n", requester.renew(lease).await?))
-        }
-        Command::Lease(LeaseCommand::KeepAlive { lease }) => {
-            store::keep_alive(requester, lease).await
-        }
-        Command::Lease(LeaseCommand::List { json }) => store::leases(requester, json).await,
-        Command::Lease(LeaseCommand::Revoke { lease }) => requester.revoke(lease).await,
-        Command::Lease(LeaseCommand::Show { lease }) => store::remaining(requester, lease).await,
+        Command::Lease(command) => run_lease_command(requester, command).await,
         Command::Lock { name, ttl, command } => {
-            match lock::lock(requester, lock_request(&name, ttl), &command).await {
-                Ok(Some(code)) if code != 0 => std::process::exit(code),
-                result => result.map(drop),
-            }
+            let request = LockRequest { name: &name, seconds: ttl, timeout };
+            lock::lock(requester, request, &command).await.map(exit_if_failed)
         }
-        Command::Service(command) => match service::main(requester, command).await {
-            Ok(Some(code)) if code != 0 => std::process::exit(code),
-            result => result.map(drop),
-        },
+        Command::Service(command) => service::main(requester, command).await.map(exit_if_failed),
         Command::Elect { name, value: Some(value), ttl } => {
-            lock::elect(requester, lock_request(&name, ttl), &value).await
+            lock::elect(requester, LockRequest { name: &name, seconds: ttl, timeout }, &value).await
         }
         Command::Elect { name, value: None, .. } => lock::leader(requester, &name).await,
-        Command::Get { key, json, raw, rev: None, .. } => {
-            keys::get(requester, key, consistency, keys::OutputFormat::new(json, raw)).await
-        }
         Command::Compact { revision } => store::compact(requester, revision).await,
         Command::Delete { selection } if selection.prefix => {
             store::delete_all(requester, &selection).await
@@ -420,12 +419,8 @@ async fn run_store_command(
         Command::Append { key, value } => keys::append(requester, key, value).await,
         Command::Cas { key, from, to } => keys::cas(requester, key, from, to).await,
         Command::Export { file, prefix, revision } => {
-            transfer::export(
-                requester,
-                file.as_deref(),
-                Selection { prefix: &prefix, consistency, revision },
-            )
-            .await
+            let selection = Selection { prefix: &prefix, consistency, revision };
+            transfer::export(requester, file.as_deref(), selection).await
         }
         Command::Backup { file } => backup::backup(requester, &file).await,
         Command::Import { file, delimiter } => transfer::import(requester, &file, delimiter).await,
@@ -441,5 +436,29 @@ async fn run_store_command(
         | Command::Man { .. } => {
             unreachable!("`run` handles these commands")
         }
+    }
+}
+
+async fn run_lease_command(requester: &Requester, command: LeaseCommand) -> Result<(), Failure> {
+    match command {
+        LeaseCommand::Grant { seconds } => {
+            show::print(&format!("{:x}\n", requester.grant(seconds).await?))
+        }
+        LeaseCommand::Renew { lease } => {
+            show::print(&format!("{} s\n", requester.renew(lease).await?))
+        }
+        LeaseCommand::KeepAlive { lease } => store::keep_alive(requester, lease).await,
+        LeaseCommand::List { json } => store::leases(requester, json).await,
+        LeaseCommand::Revoke { lease } => requester.revoke(lease).await,
+        LeaseCommand::Show { lease } => store::remaining(requester, lease).await,
+    }
+}
+
+/// Exits with the code of the user's command if that has failed.
+fn exit_if_failed(code: Option<i32>) {
+    if let Some(code) = code
+        && code != 0
+    {
+        std::process::exit(code);
     }
 }

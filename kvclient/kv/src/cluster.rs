@@ -130,27 +130,33 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
     if as_json {
         return json(&status.members);
     }
-    let headers = ["SERVER", "ROLE", "LAG", "LAST SEEN", "ADDRESS"].map(str::to_owned).to_vec();
-    let row_of = |member: &Member| {
-        let role = match member.votes {
-            true if member.server == status.server => "leader",
-            true => "follower",
-            false => "learner",
-        };
-        let lag =
-            member.matched.map(|matched| status.last_index.saturating_sub(matched).to_string());
-        let last_contact = member.heard_ms.map(|ms| format!("{ms} ms ago"));
-        vec![
-            member.server.to_string(),
-            role.to_owned(),
-            lag.unwrap_or_else(|| "unknown".to_owned()),
-            last_contact.unwrap_or_else(|| "never".to_owned()),
-            escape_line(&member.address),
-        ]
+
+    let mut rows =
+        vec![["SERVER", "ROLE", "LAG", "LAST SEEN", "ADDRESS"].map(str::to_owned).to_vec()];
+    for member in &status.members {
+        rows.push(peer_row(member, &status));
+    }
+    print(&table(&rows))
+}
+
+fn peer_row(member: &Member, leader: &NodeStatus) -> Vec<String> {
+    let role = if !member.votes {
+        "learner"
+    } else if member.server == leader.server {
+        "leader"
+    } else {
+        "follower"
     };
-    print(&table(
-        &std::iter::once(headers).chain(status.members.iter().map(row_of)).collect::<Vec<_>>(),
-    ))
+    let lag = match member.matched {
+        Some(matched) => leader.last_index.saturating_sub(matched).to_string(),
+        None => "unknown".to_owned(),
+    };
+    let last_contact = match member.heard_ms {
+        Some(ms) => format!("{ms} ms ago"),
+        None => "never".to_owned(),
+    };
+    let address = escape_line(&member.address);
+    vec![member.server.to_string(), role.to_owned(), lag, last_contact, address]
 }
 
 pub(crate) async fn may_stop(
@@ -158,13 +164,8 @@ pub(crate) async fn may_stop(
     server: Server,
     wait: bool,
 ) -> Result<(), Failure> {
-    match request_stop_permit(
-        requester,
-        server,
-        if wait { requester.timeout } else { Duration::ZERO },
-    )
-    .await?
-    {
+    let max_wait = if wait { requester.timeout } else { Duration::ZERO };
+    match request_stop_permit(requester, server, max_wait).await? {
         None => print(&format!("yes: the other servers still form a quorum without {server}\n")),
         Some(reason) => Err(Failure::No(format!("no: {reason}"))),
     }
@@ -211,32 +212,40 @@ fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<Stri
     if !target.votes {
         return Ok(None);
     }
+
     let voters = leader.members.iter().filter(|member| member.votes);
-    let problem_of = |member: &Member| {
-        let lag = leader.last_index.saturating_sub(member.matched.unwrap_or_default());
-        match member.heard_ms {
-            Some(ms) if ms < HEARTBEAT_TIMEOUT_MS && lag <= MAX_LAG => None,
-            Some(ms) if ms < HEARTBEAT_TIMEOUT_MS => {
-                Some(format!("{} is {lag} entries behind", member.server))
-            }
-            _ => Some(format!("{} is not responding", member.server)),
-        }
-    };
     let voter_count = voters.clone().count();
-    let others: Vec<Option<String>> =
-        voters.filter(|member| member.server != server).map(problem_of).collect();
-    if others.iter().filter(|problem| problem.is_none()).count() > voter_count / 2 {
+    let quorum = voter_count / 2 + 1;
+    let mut healthy_count = 0;
+    let mut problems = Vec::new();
+    for member in voters.filter(|member| member.server != server) {
+        match member_problem(member, leader) {
+            Some(problem) => problems.push(problem),
+            None => healthy_count += 1,
+        }
+    }
+    if healthy_count >= quorum {
         return Ok(None);
     }
-    let problems: Vec<String> = others.into_iter().flatten().collect();
-    Ok(Some(if problems.is_empty() {
-        format!(
-            "the cluster needs {} of its {voter_count} servers for a quorum",
-            voter_count / 2 + 1
-        )
+
+    let reason = if problems.is_empty() {
+        format!("the cluster needs {quorum} of its {voter_count} servers for a quorum")
     } else {
         format!("{}, so the cluster would lose its quorum without {server}", problems.join(", "))
-    }))
+    };
+    Ok(Some(reason))
+}
+
+/// Returns why the leader cannot count on a member for a quorum, or `None` if it can.
+fn member_problem(member: &Member, leader: &NodeStatus) -> Option<String> {
+    if member.heard_ms.is_none_or(|ms| ms >= HEARTBEAT_TIMEOUT_MS) {
+        return Some(format!("{} is not responding", member.server));
+    }
+    let lag = leader.last_index.saturating_sub(member.matched.unwrap_or_default());
+    if lag > MAX_LAG {
+        return Some(format!("{} is {lag} entries behind", member.server));
+    }
+    None
 }
 
 /// Returns the leader's status, which includes its view of all servers.

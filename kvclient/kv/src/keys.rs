@@ -133,6 +133,7 @@ impl Requester {
             let pair = result.pairs.first();
             let Some(value) = change(pair.map(|pair| &pair.value)) else { return Ok(false) };
             check_size(key, &value)?;
+
             // A missing key has revision 0.
             let to = Operand::Modified(pair.map_or(0, |pair| pair.modified));
             let compare = vec![Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to }];
@@ -173,11 +174,14 @@ pub(crate) async fn put(
 ) -> Result<(), Failure> {
     let value = read_value(value)?;
     check_size(&key, &value)?;
-    let Some((key, value)) = as_text_pair(&key, &value).filter(|_| lease.is_none()) else {
-        requester.require_store().await?;
-        return requester.put_bytes(key, value, lease.unwrap_or(0)).await;
-    };
-    requester.write(KvCall::Put { key: key.to_owned(), value: value.to_owned() }).await.map(drop)
+    if lease.is_none()
+        && let Some((key, value)) = as_text_pair(&key, &value)
+    {
+        let put = KvCall::Put { key: key.to_owned(), value: value.to_owned() };
+        return requester.write(put).await.map(drop);
+    }
+    requester.require_store().await?;
+    requester.put_bytes(key, value, lease.unwrap_or(0)).await
 }
 
 pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
@@ -236,6 +240,7 @@ pub(crate) async fn cas(
     if swapped {
         return Ok(());
     }
+
     let actual = if from.is_empty() {
         "already exists".to_owned()
     } else {
@@ -249,8 +254,7 @@ pub(crate) async fn list(
     selection: Selection<'_>,
     as_json: bool,
 ) -> Result<(), Failure> {
-    let width = io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
-    let width = width.map_or(usize::MAX, |(width, _)| width.0.into());
+    let width = terminal_width().unwrap_or(usize::MAX);
     let mut pages = Pages::new(requester, selection);
     while let Some(page) = pages.next().await? {
         for Pair { key, value, .. } in &page.pairs {
@@ -267,6 +271,15 @@ pub(crate) async fn list(
         }
     }
     Ok(())
+}
+
+/// Returns the number of columns, if standard output is a terminal.
+fn terminal_width() -> Option<usize> {
+    if !io::stdout().is_terminal() {
+        return None;
+    }
+    let (width, _height) = terminal_size::terminal_size()?;
+    Some(width.0.into())
 }
 
 /// Reads the value from the argument, a file or standard input.

@@ -30,53 +30,72 @@ fn env_var(name: &str) -> Option<String> {
 /// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs
 /// no password.
 pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Identity, Failure> {
-    let has_certificate =
-        |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
-    let token = env_var("KV_TOKEN").filter(|_| user.is_none());
+    // `--user` takes precedence over a token, and a token over `KV_USER`.
+    let token = if user.is_none() { env_var("KV_TOKEN") } else { None };
     let user = user.or_else(|| env_var("KV_USER"));
-    let with_password = |name: &str, with_password| {
-        Some(Credentials::Password(name.to_owned(), Secret(with_password)))
-    };
-    let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(name));
-    let credentials = match (token, user.as_deref()) {
-        (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
-        (None, None) => None,
-        (None, Some(user)) => match (user.split_once(':'), env_var("KV_PASSWORD")) {
-            (_, None) if has_certificate(user) => {
-                certificate = Some(user);
-                None
-            }
-            (Some((name, secret)), _) => with_password(name, secret.to_owned()),
-            (None, Some(secret)) => with_password(user, secret),
-            (None, None) => with_password(user, prompt(&format!("Password for {user}: "))?),
-        },
-    };
-    let open = |folder: &Path| {
-        let path_with = |suffix: &str| {
-            certificate.map_or_else(PathBuf::new, |name| folder.join(format!("{name}{suffix}.pem")))
-        };
-        Tls::open(Files {
-            authority: folder.join("ca.pem"),
-            certificate: path_with(""),
-            key: path_with("-key"),
-        })
-    };
-    if let Some(folder) = folder.filter(|folder| {
-        certificate.is_none() && credentials.is_none() && folder.join("ca.pem").exists()
-    }) {
+    let password = env_var("KV_PASSWORD");
+
+    let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(folder, name));
+    let mut credentials = None;
+    if let Some(token) = token {
+        credentials = Some(Credentials::Token(Secret(token.trim().to_owned())));
+    } else if let Some(user) = &user {
+        if password.is_none() && has_certificate(folder, user) {
+            certificate = Some(user);
+        } else {
+            credentials = Some(password_credentials(user, password.as_deref())?);
+        }
+    }
+
+    if let Some(folder) = folder
+        && certificate.is_none()
+        && credentials.is_none()
+        && folder.join("ca.pem").exists()
+    {
         return Err(Failure::Usage(format!(
             "cannot connect: {} has no kv.pem with its key. Log in with --user, or create a \
              certificate with `kv tls init`",
             folder.display()
         )));
     }
-    let tls = folder.map(open).transpose().map_err(|error| Failure::Usage(error.to_string()))?;
-    let fallback = user.as_deref().filter(|user| user.contains(':')).zip(env_var("KV_PASSWORD"));
-    Ok(Identity {
-        tls,
-        credentials,
-        fallback: fallback.and_then(|(user, secret)| with_password(user, secret)),
-    })
+    let tls = folder.map(|folder| open_tls(folder, certificate)).transpose()?;
+
+    let fallback = match (user, password) {
+        (Some(user), Some(password)) if user.contains(':') => {
+            Some(Credentials::Password(user, Secret(password)))
+        }
+        _ => None,
+    };
+    Ok(Identity { tls, credentials, fallback })
+}
+
+fn has_certificate(folder: Option<&Path>, name: &str) -> bool {
+    folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists())
+}
+
+/// Takes the password from `user` if that is `name:password`, else from `password`, else from the
+/// terminal.
+fn password_credentials(user: &str, password: Option<&str>) -> Result<Credentials, Failure> {
+    let (name, password) = match (user.split_once(':'), password) {
+        (Some((name, password)), _) => (name, password.to_owned()),
+        (None, Some(password)) => (user, password.to_owned()),
+        (None, None) => (user, prompt(&format!("Password for {user}: "))?),
+    };
+    Ok(Credentials::Password(name.to_owned(), Secret(password)))
+}
+
+/// Loads the CA from `folder`, and the certificate with this name if there is one.
+fn open_tls(folder: &Path, name: Option<&str>) -> Result<Tls, Failure> {
+    let mut files = Files {
+        authority: folder.join("ca.pem"),
+        certificate: PathBuf::new(),
+        key: PathBuf::new(),
+    };
+    if let Some(name) = name {
+        files.certificate = folder.join(format!("{name}.pem"));
+        files.key = folder.join(format!("{name}-key.pem"));
+    }
+    Tls::open(files).map_err(|error| Failure::Usage(error.to_string()))
 }
 
 fn prompt(text: &str) -> Result<String, Failure> {
@@ -126,15 +145,11 @@ impl Requester {
                 Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
                 // A client without a certificate is refused during the handshake.
                 Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
-                    let refusal =
-                        error.downcast_ref::<Unreachable>().map(|unreachable| &unreachable.why);
-                    let refusal = refusal
-                        .filter(|error| error.kind() == ErrorKind::PermissionDenied)
-                        .map(ToString::to_string);
-                    if let Some(reason) =
-                        refusal.filter(|reason| *reason != NodeError::NoLeader.to_string())
+                    if let Some(Unreachable { why, .. }) = error.downcast_ref::<Unreachable>()
+                        && why.kind() == ErrorKind::PermissionDenied
+                        && why.to_string() != NodeError::NoLeader.to_string()
                     {
-                        return Err(Failure::Usage(reason));
+                        return Err(Failure::Usage(why.to_string()));
                     }
                 }
                 Ok(Err(_)) | Err(_) => {}

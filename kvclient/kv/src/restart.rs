@@ -41,6 +41,7 @@ pub(crate) async fn restart(
                       accept that, add --allow-downtime";
         return Err(Failure::Usage(reason.to_owned()));
     }
+
     // The given address may be that of the server being restarted.
     let addresses = members.iter().map(|member| member.address.clone()).collect();
     let store = kv_cluster::StoreClient {
@@ -50,23 +51,14 @@ pub(crate) async fn restart(
         notify: requester.notify,
     };
     let requester = &Requester { store, trace: None };
+
+    // The leader goes last, so that leadership is transferred only once.
     members.sort_by_key(|member| member.server == leader.server);
     for (index, member) in members.iter().enumerate() {
         let restart = Restart { requester, member, timeout: timeout.unwrap_or(DEFAULT_TIMEOUT) };
-        let version = restart.run(command, needs_downtime).await.map_err(|error| {
-            let (Failure::No(reason) | Failure::Usage(reason) | Failure::Cluster(reason)) = error;
-            let rest: Vec<_> =
-                members[index + 1..].iter().map(|member| member.server.to_string()).collect();
-            let rest = if rest.is_empty() {
-                String::new()
-            } else {
-                format!(" Not restarted: {}.", rest.join(", "))
-            };
-            Failure::Cluster(format!(
-                "cannot restart {}: {reason}.{rest} Fix the cause and run the command again",
-                member.server
-            ))
-        })?;
+        let result = restart.run(command, needs_downtime).await;
+        let version =
+            result.map_err(|error| restart_failure(error, member, &members[index + 1..]))?;
         print(&format!(
             "restarted {}, which runs version {}\n",
             member.server,
@@ -74,6 +66,17 @@ pub(crate) async fn restart(
         ))?;
     }
     Ok(())
+}
+
+/// Explains why `member` was not restarted, and lists the members that come after it.
+fn restart_failure(error: Failure, member: &Member, remaining: &[Member]) -> Failure {
+    let (Failure::No(reason) | Failure::Usage(reason) | Failure::Cluster(reason)) = error;
+    let mut message = format!("cannot restart {}: {reason}.", member.server);
+    if !remaining.is_empty() {
+        let names: Vec<_> = remaining.iter().map(|member| member.server.to_string()).collect();
+        message += &format!(" Not restarted: {}.", names.join(", "));
+    }
+    Failure::Cluster(message + " Fix the cause and run the command again")
 }
 
 /// The restart of one server.
@@ -90,6 +93,7 @@ impl Restart<'_> {
         let server = self.member.server;
         let command = self.expand(command)?;
         let before = self.status().await.map_err(|error| Failure::Cluster(error.to_string()))?;
+
         if !needs_downtime
             && let Some(reason) = request_stop_permit(requester, server, self.timeout).await?
         {
@@ -100,7 +104,14 @@ impl Restart<'_> {
         {
             requester.ask(async |node| node.transfer(context(), None).await).await?;
         }
+
         execute(command).await.map_err(|error| Failure::Usage(error.to_string()))?;
+        self.wait_for_restart(&before).await
+    }
+
+    /// Waits until a new process has applied all that the old one knew to be committed. Returns its
+    /// version.
+    async fn wait_for_restart(&self, before: &NodeStatus) -> Result<String, Failure> {
         let deadline = Instant::now() + self.timeout;
         loop {
             let reason = match self.status().await {

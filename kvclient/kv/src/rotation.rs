@@ -38,36 +38,16 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
             tls.files().authority.display()
         )));
     }
-    let (request, target) = if finish {
-        (RotationRequest::Finish, Step::Finished)
+
+    let (request, target, outcome) = if finish {
+        (RotationRequest::Finish, Step::Finished, "only the new CA is trusted")
     } else {
-        (RotationRequest::Start, Step::TrustsBoth)
+        (RotationRequest::Start, Step::TrustsBoth, "both CAs are trusted")
     };
-    let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
-    let (status, lagging) = loop {
-        let status = send(requester, request).await?;
-        let lagging =
-            status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
-        let lagging: Vec<Server> = lagging.collect();
-        if lagging.iter().all(|server| status.down.contains(server))
-            && 2 * lagging.len() < status.steps.len()
-        {
-            break (status, lagging);
-        }
-        if Instant::now() >= deadline {
-            return Err(Failure::Cluster(format!(
-                "the CA has not been replaced in time: waiting for {}. Check their logs, then run \
-                 the command again",
-                join_names(&lagging)
-            )));
-        }
-        sleep(POLL_INTERVAL).await;
-    };
+    let (status, lagging) = repeat_until(requester, request, target).await?;
+
     let finished = join_names(status.steps.keys().filter(|server| !lagging.contains(server)));
-    print(&format!(
-        "{} on {finished}\n",
-        if finish { "only the new CA is trusted" } else { "both CAs are trusted" }
-    ))?;
+    print(&format!("{outcome} on {finished}\n"))?;
     if !lagging.is_empty() {
         print(&format!(
             "not responding: {}. A server catches up when it starts\n",
@@ -81,6 +61,38 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
         );
     }
     Ok(())
+}
+
+/// Repeats a request until a majority of the servers has reached `target`, and the others are down.
+/// Returns the last status and those other servers.
+async fn repeat_until(
+    requester: &Requester,
+    request: RotationRequest,
+    target: Step,
+) -> Result<(RotationStatus, Vec<Server>), Failure> {
+    let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
+    loop {
+        let status = send(requester, request).await?;
+        let mut lagging = Vec::new();
+        for (server, step) in &status.steps {
+            if *step < target {
+                lagging.push(*server);
+            }
+        }
+        let is_minority = 2 * lagging.len() < status.steps.len();
+        if is_minority && lagging.iter().all(|server| status.down.contains(server)) {
+            return Ok((status, lagging));
+        }
+
+        if Instant::now() >= deadline {
+            return Err(Failure::Cluster(format!(
+                "the CA has not been replaced in time: waiting for {}. Check their logs, then run \
+                 the command again",
+                join_names(&lagging)
+            )));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Returns a line that says what else it takes to lock this server out; empty if its removal is

@@ -53,22 +53,23 @@ impl ServerReport {
 /// Timeout for the health checks that explain a failure.
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of attempts and the delay between them while a server is not yet following the
-/// leader.
-const RETRIES: (usize, Duration) = (5, Duration::from_millis(200));
+/// Maximum number of queries while a server is not yet following the leader.
+const MAX_ATTEMPTS: usize = 5;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     let (mut reports, mut leader) = query_servers(requester).await?;
-    for _ in 1..RETRIES.0 {
+    for _ in 1..MAX_ATTEMPTS {
         // A newly started server or newly elected leader needs a moment to settle.
         if leader.is_none()
             || reports.iter().all(|report| report.status.is_none() || report.error.is_none())
         {
             break;
         }
-        tokio::time::sleep(RETRIES.1).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         (reports, leader) = query_servers(requester).await?;
     }
+
     if as_json {
         json(&reports)?;
     } else {
@@ -77,50 +78,60 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
             print(&format!("\n{}\n", escape_line(&reason)))?;
         }
     }
+
     let voters: Vec<&ServerReport> = reports.iter().filter(|report| report.votes).collect();
+    let leader = check_accepts_writes(&reports, &voters, leader)?;
+    if !as_json {
+        print_tolerance(&voters, leader)?;
+    }
+    Ok(())
+}
+
+/// Returns the leader if the cluster accepts writes, and otherwise the reason why it does not.
+fn check_accepts_writes(
+    reports: &[ServerReport],
+    voters: &[&ServerReport],
+    leader: Option<Server>,
+) -> Result<Server, Failure> {
     let running = voters.iter().filter(|report| report.error.is_none()).count();
     let majority = voters.len() / 2 + 1;
-    let is_leader = |report: &&&ServerReport| Some(report.server) == leader;
-    let is_disk_full = voters
-        .iter()
-        .find(is_leader)
-        .and_then(|report| report.status.as_ref())
-        .is_some_and(|status| status.disk.nearly_full);
-    let is_over_quota =
-        reports.iter().flat_map(|report| &report.checks).any(|check| check.fails(Check::MEMORY));
-    let health = cluster_health(&voters);
-    let tolerated_failures = health.tolerance(voters.len()).unwrap_or(0);
-    match leader {
-        Some(leader) if running >= majority && is_disk_full => Err(Failure::Cluster(format!(
+    let leader = match leader {
+        Some(leader) if running >= majority => leader,
+        _ => return Err(Failure::Cluster(unavailable_message(voters, running, majority))),
+    };
+
+    if let Some(report) = voters.iter().find(|report| report.server == leader)
+        && let Some(status) = &report.status
+        && status.disk.nearly_full
+    {
+        return Err(Failure::Cluster(format!(
             "the cluster is not accepting writes: the leader, {leader}, is almost out of disk \
              space, and no other server has more"
-        ))),
-        Some(_) if running >= majority && is_over_quota => Err(Failure::Cluster(
-            "the cluster is not accepting writes: its data has reached the memory quota".to_owned(),
-        )),
-        Some(leader) if running >= majority => {
-            if !as_json {
-                let tolerance = match tolerated_failures {
-                    0 => "but cannot tolerate another server failure".to_owned(),
-                    1 => "and tolerates 1 server failure".to_owned(),
-                    tolerated_failures => {
-                        format!("and tolerates {tolerated_failures} server failures")
-                    }
-                };
-                for (first, second) in &health.conflicts {
-                    print(&format!(
-                        "\n{first} and {second} reject each other, so they cannot form a quorum \
-                         together.\n"
-                    ))?;
-                }
-                print(&format!(
-                    "\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"
-                ))?;
-            }
-            Ok(())
-        }
-        _ => Err(Failure::Cluster(unavailable_message(&voters, running, majority))),
+        )));
     }
+    if reports.iter().flat_map(|report| &report.checks).any(|check| check.fails(Check::MEMORY)) {
+        return Err(Failure::Cluster(
+            "the cluster is not accepting writes: its data has reached the memory quota".to_owned(),
+        ));
+    }
+    Ok(leader)
+}
+
+/// Prints how many more servers may fail.
+fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failure> {
+    let health = cluster_health(voters);
+    for (first, second) in &health.conflicts {
+        print(&format!(
+            "\n{first} and {second} reject each other, so they cannot form a quorum together.\n"
+        ))?;
+    }
+
+    let tolerance = match health.tolerance(voters.len()).unwrap_or(0) {
+        0 => "but cannot tolerate another server failure".to_owned(),
+        1 => "and tolerates 1 server failure".to_owned(),
+        count => format!("and tolerates {count} server failures"),
+    };
+    print(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))
 }
 
 /// Returns the healthy servers, and the pairs that reject each other.
@@ -168,8 +179,15 @@ fn unavailable_message(voters: &[&ServerReport], running: usize, majority: usize
 
 /// Returns the problems to report for a responding server.
 fn problem_messages(report: &ServerReport) -> Vec<String> {
-    let problems = report.problems(false).map(|problem| format!("{}: {problem}", report.server));
-    report.error.iter().filter(|_| report.status.is_some()).cloned().chain(problems).collect()
+    let mut messages = Vec::new();
+    // The table already shows the error of a server that does not respond.
+    if report.status.is_some() {
+        messages.extend(report.error.clone());
+    }
+    for problem in report.problems(false) {
+        messages.push(format!("{}: {problem}", report.server));
+    }
+    messages
 }
 
 /// Adds failed health checks to an error message, for example a missing quorum or a full disk.
@@ -199,30 +217,17 @@ async fn query_servers(
         Ok((node.status(context()).await?, node.checks(context()).await.unwrap_or_default()))
     };
     let answers = requester.cluster.broadcast(&members, check_health).await;
-    let mut reports: Vec<ServerReport> = answers
-        .into_iter()
-        .map(|(server, answer)| {
-            let address = members.get(&server).cloned().unwrap_or_default();
-            match answer {
-                Ok((status, checks)) => ServerReport {
-                    server,
-                    address,
-                    votes: true,
-                    status: Some(status),
-                    error: None,
-                    checks,
-                },
-                Err(error) => ServerReport {
-                    server,
-                    address,
-                    votes: true,
-                    status: None,
-                    error: Some(error.to_string()),
-                    checks: Vec::new(),
-                },
-            }
-        })
-        .collect();
+
+    let mut reports = Vec::new();
+    for (server, answer) in answers {
+        let address = members.get(&server).cloned().unwrap_or_default();
+        let (status, checks, error) = match answer {
+            Ok((status, checks)) => (Some(status), checks, None),
+            Err(error) => (None, Vec::new(), Some(error.to_string())),
+        };
+        reports.push(ServerReport { server, address, votes: true, status, error, checks });
+    }
+
     let statuses = || reports.iter().filter_map(|report| report.status.as_ref());
     // The first server may not belong to a cluster yet, even if others do.
     let leader_status =
@@ -234,37 +239,42 @@ async fn query_servers(
         .filter(|status| status.role == Role::Leader)
         .max_by_key(|status| status.term)
         .cloned();
+
     for report in &mut reports {
-        let member = leader
-            .iter()
-            .flat_map(|leader| &leader.members)
-            .find(|member| member.server == report.server);
-        report.votes = member.map_or(leader.is_none(), |member| member.votes);
-        if let Some(status) = &report.status {
-            report.error = unavailable_reason(report, status, &cluster, leader.as_ref());
-            let severe_problem =
-                report.problems(true).next().map(|problem| format!("{}: {problem}", report.server));
-            let disk_problem = (status.disk.free_bytes < Disk::MIN_FREE_BYTES).then(|| {
-                format!("{} is not accepting entries because its disk is full", report.server)
-            });
-            // If a server does not belong to a cluster yet, its own health checks best explain what
-            // it is waiting for.
-            let connection_error = report.error.take();
-            let is_same_cluster = cluster.starts_with(&status.cluster);
-            if status.server != report.server {
-                // The status and the checks describe another server.
-                (report.status, report.checks, report.error) = (None, Vec::new(), connection_error);
-                continue;
-            }
-            report.error = if is_same_cluster {
-                severe_problem.or(connection_error)
-            } else {
-                connection_error.or(severe_problem)
-            }
-            .or(disk_problem);
-        }
+        assess(report, &cluster, leader.as_ref());
     }
     Ok((reports, leader.map(|leader| leader.server)))
+}
+
+/// Records in a server's report whether it votes, and why it is unavailable.
+fn assess(report: &mut ServerReport, cluster: &str, leader: Option<&NodeStatus>) {
+    let server = report.server;
+    if let Some(leader) = leader {
+        let member = leader.members.iter().find(|member| member.server == server);
+        report.votes = member.is_some_and(|member| member.votes);
+    }
+
+    let Some(status) = &report.status else { return };
+    let connection_error = unavailable_reason(report, status, cluster, leader);
+    if status.server != server {
+        // The status and the checks describe another server.
+        report.status = None;
+        report.checks.clear();
+        report.error = connection_error;
+        return;
+    }
+
+    // If a server does not belong to a cluster yet, its own health checks best explain what it is
+    // waiting for.
+    let severe_problem = report.problems(true).next().map(|problem| format!("{server}: {problem}"));
+    report.error = if cluster.starts_with(&status.cluster) {
+        severe_problem.or(connection_error)
+    } else {
+        connection_error.or(severe_problem)
+    };
+    if report.error.is_none() && status.disk.free_bytes < Disk::MIN_FREE_BYTES {
+        report.error = Some(format!("{server} is not accepting entries because its disk is full"));
+    }
 }
 
 /// Returns why a server that responds is nevertheless unavailable to the cluster, or `None` if it
@@ -290,30 +300,32 @@ fn unavailable_reason(
              members' addresses, which must be the same on every server"
         ));
     }
+
     let leader = leader?;
-    let member = leader.members.iter().find(|member| member.server == *server);
-    if member.is_none() {
-        return Some(if status.removed {
-            format!(
+    let Some(member) = leader.members.iter().find(|member| member.server == *server) else {
+        if status.removed {
+            return Some(format!(
                 "{server} was removed from the cluster. Stop it and delete its data, or add it \
                  again with `kv cluster join {server}`"
-            )
-        } else {
-            format!("{server} is not a member of the cluster yet")
-        });
-    }
-    match member.and_then(|member| member.refused.as_ref()) {
-        Some(reason) => Some(format!(
+            ));
+        }
+        return Some(format!("{server} is not a member of the cluster yet"));
+    };
+
+    if let Some(reason) = &member.refused {
+        return Some(format!(
             "{server} is responding, but it and {} reject each other: {reason}",
             leader.server
-        )),
-        None if status.leader != Some(leader.server) => Some(format!(
+        ));
+    }
+    if status.leader != Some(leader.server) {
+        return Some(format!(
             "{server} is responding but is not following {}: it is partitioned from or rejected by \
              the other servers. Check its log",
             leader.server
-        )),
-        None => None,
+        ));
     }
+    None
 }
 
 fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
@@ -335,38 +347,46 @@ fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
         .filter(|report| report.error.is_none())
         .filter_map(|report| report.status.as_ref());
     let commit_index = statuses.map(|status| status.commit_index).max().unwrap_or(0);
-    let row_of = |report: &ServerReport| {
-        let Some(status) = &report.status else {
-            let reason = escape_line(report.error.as_deref().unwrap_or_default());
-            return vec![
-                report.server.to_string(),
-                format!("no response from {}: {reason}", escape_line(&report.address)),
-            ];
-        };
-        let role = match status.role {
-            _ if !report.votes => "learner",
-            Role::Leader => "leader",
-            Role::Follower => "follower",
-            Role::PreCandidate | Role::Candidate => "candidate",
-        };
-        let format_size = |bytes: u64| ByteSize(bytes).display().iec().to_string();
-        let full = if status.disk.nearly_full { " (nearly full)" } else { "" };
-        vec![
+
+    let mut rows = vec![headers.map(str::to_owned).to_vec()];
+    rows.extend(reports.iter().map(|report| row(report, commit_index)));
+    rows
+}
+
+/// Returns a server's row. Its lag is relative to `commit_index`.
+fn row(report: &ServerReport, commit_index: u64) -> Vec<String> {
+    let Some(status) = &report.status else {
+        let reason = escape_line(report.error.as_deref().unwrap_or_default());
+        return vec![
             report.server.to_string(),
-            role.to_owned(),
-            status.term.to_string(),
-            if status.ready && report.error.is_none() { "yes" } else { "no" }.to_owned(),
-            status.applied_index.to_string(),
-            commit_index.saturating_sub(status.applied_index).to_string(),
-            status.keys.to_string(),
-            format_size(status.log_bytes),
-            format_size(status.disk.free_bytes) + full,
-            humantime::format_duration(Duration::from_secs(status.up_ms / 1000)).to_string(),
-            escape_line(&report.address),
-        ]
+            format!("no response from {}: {reason}", escape_line(&report.address)),
+        ];
     };
-    let headers = headers.map(str::to_owned).to_vec();
-    std::iter::once(headers).chain(reports.iter().map(row_of)).collect()
+
+    let role = match status.role {
+        _ if !report.votes => "learner",
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::PreCandidate | Role::Candidate => "candidate",
+    };
+    let full = if status.disk.nearly_full { " (nearly full)" } else { "" };
+    vec![
+        report.server.to_string(),
+        role.to_owned(),
+        status.term.to_string(),
+        if status.ready && report.error.is_none() { "yes" } else { "no" }.to_owned(),
+        status.applied_index.to_string(),
+        commit_index.saturating_sub(status.applied_index).to_string(),
+        status.keys.to_string(),
+        format_size(status.log_bytes),
+        format_size(status.disk.free_bytes) + full,
+        humantime::format_duration(Duration::from_secs(status.up_ms / 1000)).to_string(),
+        escape_line(&report.address),
+    ]
+}
+
+fn format_size(bytes: u64) -> String {
+    ByteSize(bytes).display().iec().to_string()
 }
 
 pub(crate) async fn snapshot(requester: &Requester) -> Result<(), Failure> {

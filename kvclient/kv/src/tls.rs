@@ -31,10 +31,9 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
             "no ca.pem in {folder}. Specify the directory with the cluster's certificates"
         )));
     }
+
     let holder = Holder { name: user.to_owned(), server: false, hosts: Vec::new() };
-    for file in make(folder, &[holder], current_year()).map_err(usage)? {
-        print(&format!("{}\n", file.display()))?;
-    }
+    print_paths(&make(folder, &[holder], current_year()).map_err(usage)?)?;
     eprintln!(
         "Give the user these two files and ca.pem. To use them: kv --tls DIR --user {user} status"
     );
@@ -44,27 +43,25 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
 /// Creates a certificate authority, a certificate for `kv` and one for each of these servers. The
 /// first two are kept if they exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
-    let mut holders =
-        servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
-    let names_without_hosts: Vec<_> = holders
-        .iter()
-        .filter(|holder| holder.hosts.is_empty())
-        .map(|holder| holder.name.clone())
-        .collect();
+    let mut holders = parse_servers(servers)?;
+    let mut names_without_hosts = Vec::new();
     for holder in &mut holders {
+        if holder.hosts.is_empty() {
+            names_without_hosts.push(holder.name.clone());
+        }
         add_loopback_names(holder);
     }
     if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
-        holders
-            .insert(0, Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() });
+        let client = Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() };
+        holders.insert(0, client);
     }
+
     let created = make(folder, &holders, current_year()).map_err(usage)?;
-    for file in &created {
-        print(&format!("{}\n", file.display()))?;
-    }
+    print_paths(&created)?;
     if let Some(owner) = owner {
         chown_files(&created, owner)?;
     }
+
     let folder = folder.display();
     eprintln!(
         "Each server needs ca.pem and its own two files: --security-authority, \
@@ -90,30 +87,29 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     let mut existing = holders(folder).map_err(|error| {
         Failure::Usage(format!("{error}. To create certificates, run `kv tls init`"))
     })?;
-    let requested_holders =
-        servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
-    if let Some(new) =
-        requested_holders.iter().find(|holder| existing.iter().all(|old| old.name != holder.name))
-    {
-        return Err(Failure::Usage(format!(
-            "no certificate for {} in {}. To create it, run `kv tls init`",
-            new.name,
-            folder.display()
-        )));
+    let requested = parse_servers(servers)?;
+    for holder in &requested {
+        if !existing.iter().any(|old| old.name == holder.name) {
+            return Err(Failure::Usage(format!(
+                "no certificate for {} in {}. To create it, run `kv tls init`",
+                holder.name,
+                folder.display()
+            )));
+        }
     }
-    existing.retain(|old| {
-        requested_holders.is_empty()
-            || requested_holders.iter().any(|holder| holder.name == old.name)
-    });
-    for mut new in requested_holders.into_iter().filter(|holder| !holder.hosts.is_empty()) {
+    if !requested.is_empty() {
+        existing.retain(|old| requested.iter().any(|holder| holder.name == old.name));
+    }
+
+    // A certificate keeps its hosts unless new ones are given.
+    for mut new in requested.into_iter().filter(|holder| !holder.hosts.is_empty()) {
         add_loopback_names(&mut new);
         for old in existing.iter_mut().filter(|old| old.name == new.name) {
             *old = new.clone();
         }
     }
-    for file in certificates::renew(folder, &existing, current_year()).map_err(usage)? {
-        print(&format!("{}\n", file.display()))?;
-    }
+
+    print_paths(&certificates::renew(folder, &existing, current_year()).map_err(usage)?)?;
     eprintln!(
         "The keys are unchanged. Replace each server's old certificate with the new one. It takes \
          effect for new connections without a restart, except under systemd."
@@ -123,6 +119,17 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
 
 fn usage(error: io::Error) -> Failure {
     Failure::Usage(error.to_string())
+}
+
+fn print_paths(files: &[PathBuf]) -> Result<(), Failure> {
+    for file in files {
+        print(&format!("{}\n", file.display()))?;
+    }
+    Ok(())
+}
+
+fn parse_servers(arguments: &[String]) -> Result<Vec<Holder>, Failure> {
+    arguments.iter().map(|text| parse_server(text)).collect()
 }
 
 /// Parses a server argument: `s1`, or `s1=10.0.0.1,kv1.example`.

@@ -45,6 +45,7 @@ pub(crate) async fn export(
              committed writes. Choose another file name"
         )));
     }
+
     let mut out = Output::create(path)?;
     let count = write(first_page, pages, Pages::new(requester, selection), &mut out).await?;
     let name = out.name.clone();
@@ -80,6 +81,7 @@ async fn write(
     let (index, first_revision) =
         first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
     let mut export = Export::begin(index, &mut json);
+
     let mut next = first_page;
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
@@ -91,6 +93,7 @@ async fn write(
         json.clear();
         next = pages.next().await?;
     }
+
     while has_binary && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
         // A pair that became text after the export started may have been missed in the first pass.
         for pair in pairs.iter().filter(|pair| {
@@ -101,6 +104,7 @@ async fn write(
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
         json.clear();
     }
+
     export.end(&mut json);
     out.write_all(&json).map_err(|error| out.write_error(&error))?;
     Ok(count)
@@ -111,42 +115,37 @@ pub(crate) async fn import(
     file: &Path,
     delimiter: Option<char>,
 ) -> Result<(), Failure> {
-    let delimiter = delimiter.map(|c| {
-        u8::try_from(c).ok().filter(u8::is_ascii).ok_or_else(|| {
-            Failure::Usage(
-                "the delimiter must be an ASCII character, for example ; or a tab".to_owned(),
-            )
-        })
-    });
-    let format = match delimiter.transpose()? {
+    let format = match delimiter {
         None => format_from_name(file),
-        delimiter => Some(Format::Csv { delimiter }),
+        Some(delimiter) if delimiter.is_ascii() => {
+            Some(Format::Csv { delimiter: Some(delimiter as u8) })
+        }
+        Some(_) => {
+            let reason = "the delimiter must be an ASCII character, for example ; or a tab";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
     };
     let (name, input) = open(file, format)?;
     let (sender, mut batches) = mpsc::channel(2);
     tokio::task::spawn_blocking(move || kv_cluster::transfer::send_all(input, format, &sender));
+
     let mut import = Import { requester, clients: Vec::new(), skipped: SkippedKeys::default() };
     for _ in 0..IMPORT_CLIENTS {
         import.clients.push(requester.client().await?);
     }
+
     let mut count = 0;
     while let Some(batch) = batches.recv().await {
-        let with_progress = |reason: String| match count {
-            0 => reason,
-            count => {
-                format!(
-                    "{reason} ({} imported before the error; it is safe to rerun the import)",
-                    format_key_count(count)
-                )
-            }
-        };
-        let (texts, binary) =
-            batch.map_err(|error| Failure::Usage(with_progress(format!("{name}: {error}"))))?;
+        let (texts, binary) = batch
+            .map_err(|error| Failure::Usage(with_progress(format!("{name}: {error}"), count)))?;
         count += import.write(texts, binary).await.map_err(|error| match error {
-            Failure::Cluster(reason) => Failure::Cluster(with_progress(reason)),
-            Failure::Usage(reason) | Failure::No(reason) => Failure::Usage(with_progress(reason)),
+            Failure::Cluster(reason) => Failure::Cluster(with_progress(reason, count)),
+            Failure::Usage(reason) | Failure::No(reason) => {
+                Failure::Usage(with_progress(reason, count))
+            }
         })?;
     }
+
     let Import { clients, skipped, .. } = import;
     join_all(clients.into_iter().map(|client| requester.cluster.release_client(client))).await;
     eprintln!("imported {} from {name}", format_key_count(count));
@@ -154,6 +153,15 @@ pub(crate) async fn import(
         eprintln!("{skipped}");
     }
     Ok(())
+}
+
+/// Adds to an error message how many keys have already been imported.
+fn with_progress(reason: String, count: u64) -> String {
+    if count == 0 {
+        return reason;
+    }
+    let keys = format_key_count(count);
+    format!("{reason} ({keys} imported before the error; it is safe to rerun the import)")
 }
 
 /// Returns the format implied by a file name, or `None` for a stream.
@@ -211,11 +219,10 @@ impl Import<'_> {
     fn skip_unsupported(&mut self, binary: &mut BinaryBatch) -> Result<(), Failure> {
         let mut empty = Batch::new();
         for (key, value) in std::mem::take(binary) {
-            let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(
-                key.ok_or_else(|| Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))?,
-                String::new(),
-            );
+            match String::from_utf8(key) {
+                Ok(key) if value.is_empty() => empty.insert(key, String::new()),
+                _ => return Err(Failure::Usage(TEXT_ONLY_MESSAGE.to_owned())),
+            };
         }
         self.skipped.take_from(&mut empty);
         Ok(())

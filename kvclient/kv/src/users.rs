@@ -188,26 +188,7 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
     };
     let change = match command {
         UserCommand::Add { user, roles, no_password } => {
-            // Otherwise the user would be created with only some of the roles.
-            if let Some(role) =
-                roles.iter().find(|role| *role != ROOT && !overview.roles.contains_key(*role))
-            {
-                return Err(Failure::Usage(format!(
-                    "{}: {}",
-                    quoted(role.as_bytes()),
-                    AuthError::RoleNotFound
-                )));
-            }
-            let password = (!no_password).then(|| new_password(&user)).transpose()?;
-            send(requester, AuthRequest::AddUser(user.clone(), password)).await?;
-            for role in roles {
-                send(
-                    requester,
-                    AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role }),
-                )
-                .await?;
-            }
-            return Ok(());
+            return add_user(requester, &overview, user, roles, no_password).await;
         }
         UserCommand::Passwd { user }
             if overview.users.get(&user).is_some_and(|user| !user.password) =>
@@ -224,20 +205,43 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
         UserCommand::Grant { user, role } => AuthChange::GrantRole { user, role },
         UserCommand::Revoke { user, role } => AuthChange::RevokeRole { user, role },
         UserCommand::List { json: true } => return json(&overview.to_json()["users"]),
-        UserCommand::List { json: false } => {
-            let mut rows = vec![["USER", "PASSWORD", "ROLES"].map(str::to_owned).to_vec()];
-            for (name, user) in overview.users {
-                let roles: Vec<String> = user.roles.iter().map(escape_line).collect();
-                rows.push(vec![
-                    escape_line(name),
-                    if user.password { "yes" } else { "no" }.to_owned(),
-                    roles.join(", "),
-                ]);
-            }
-            return print(&table(&rows));
-        }
+        UserCommand::List { json: false } => return print(&table(&user_rows(&overview))),
     };
     send(requester, AuthRequest::Change(change)).await
+}
+
+async fn add_user(
+    requester: &Requester,
+    overview: &Overview,
+    user: String,
+    roles: Vec<String>,
+    no_password: bool,
+) -> Result<(), Failure> {
+    // Check the roles first. Otherwise the user would be created with only some of them.
+    for role in &roles {
+        if role != ROOT && !overview.roles.contains_key(role) {
+            let role = quoted(role.as_bytes());
+            return Err(Failure::Usage(format!("{role}: {}", AuthError::RoleNotFound)));
+        }
+    }
+
+    let password = if no_password { None } else { Some(new_password(&user)?) };
+    send(requester, AuthRequest::AddUser(user.clone(), password)).await?;
+    for role in roles {
+        let grant = AuthChange::GrantRole { user: user.clone(), role };
+        send(requester, AuthRequest::Change(grant)).await?;
+    }
+    Ok(())
+}
+
+fn user_rows(overview: &Overview) -> Vec<Vec<String>> {
+    let mut rows = vec![["USER", "PASSWORD", "ROLES"].map(str::to_owned).to_vec()];
+    for (name, user) in &overview.users {
+        let has_password = if user.password { "yes" } else { "no" };
+        let roles: Vec<String> = user.roles.iter().map(escape_line).collect();
+        rows.push(vec![escape_line(name), has_password.to_owned(), roles.join(", ")]);
+    }
+    rows
 }
 
 pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<(), Failure> {
@@ -262,30 +266,31 @@ pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<
             return json(&overview(requester).await?.to_json()["roles"]);
         }
         RoleCommand::List { json: false } => {
-            let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
-            for (name, permissions) in &overview(requester).await?.roles {
-                let row_of = |access: &str, keys: &str| {
-                    vec![escape_line(name), access.to_owned(), keys.to_owned()]
-                };
-                if name == ROOT {
-                    rows.push(row_of("all", "all"));
-                } else if permissions.is_empty() {
-                    rows.push(row_of("none", ""));
-                }
-                for Permission { access, keys } in permissions {
-                    let parts = describe_keys(keys)
-                        .into_iter()
-                        .map(|(name, key)| format!("{name} {}", quoted(&key)));
-                    rows.push(row_of(
-                        &format!("{access:?}").to_lowercase(),
-                        &parts.collect::<Vec<_>>().join(" "),
-                    ));
-                }
-            }
-            return print(&table(&rows));
+            return print(&table(&role_rows(&overview(requester).await?)));
         }
     };
     send(requester, AuthRequest::Change(change)).await
+}
+
+/// Returns one row for each permission, and at least one for each role.
+fn role_rows(overview: &Overview) -> Vec<Vec<String>> {
+    let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
+    for (name, permissions) in &overview.roles {
+        if name == ROOT {
+            rows.push(vec![escape_line(name), "all".to_owned(), "all".to_owned()]);
+        } else if permissions.is_empty() {
+            rows.push(vec![escape_line(name), "none".to_owned(), String::new()]);
+        }
+        for Permission { access, keys } in permissions {
+            let access = format!("{access:?}").to_lowercase();
+            let parts: Vec<String> = describe_keys(keys)
+                .into_iter()
+                .map(|(label, key)| format!("{label} {}", quoted(&key)))
+                .collect();
+            rows.push(vec![escape_line(name), access, parts.join(" ")]);
+        }
+    }
+    rows
 }
 
 pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<(), Failure> {
@@ -309,11 +314,8 @@ pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<
             AuthResponse::Caller(Some(user)) => {
                 print(&format!("enabled; logged in as {}\n", escape_line(user)))
             }
-            _ => print(if is_enabled {
-                "enabled; using a server's certificate\n"
-            } else {
-                "disabled\n"
-            }),
+            _ if is_enabled => print("enabled; using a server's certificate\n"),
+            _ => print("disabled\n"),
         },
         AuthCommand::Token => match query(requester, AuthRequest::Login).await? {
             AuthResponse::Token(token) => print(&format!("{}\n", token.0)),

@@ -35,9 +35,7 @@ impl Latency {
             max_ms: histogram.max() as f64 / 1000.0,
         }
     }
-}
 
-impl Latency {
     /// Returns a row of the report's table.
     fn row(&self, name: &str, operations: u64) -> Vec<String> {
         let times = [self.p50_ms, self.p95_ms, self.p99_ms, self.p999_ms, self.max_ms];
@@ -143,10 +141,13 @@ impl Report {
     ) -> Report {
         let latencies = total.all_latencies();
         let seconds = elapsed.as_secs_f64();
-        let kind_report = |times: &LatencyHistogram| KindReport {
-            operations: times.len(),
-            latency: Latency::from_histogram(times),
-        };
+        let (outage_start, outage_length) = longest_outage;
+        let mut kinds = BTreeMap::new();
+        for (kind, times) in &total.latencies {
+            let latency = Latency::from_histogram(times);
+            kinds.insert(*kind, KindReport { operations: times.len(), latency });
+        }
+
         Report {
             asked: RunConfig {
                 clients: plan.clients,
@@ -163,14 +164,10 @@ impl Report {
             failed: total.failed(),
             errors: total.errors.clone(),
             latency: Latency::from_histogram(&latencies),
-            kinds: total
-                .latencies
-                .iter()
-                .map(|(kind, times)| (*kind, kind_report(times)))
-                .collect(),
+            kinds,
             not_swapped: total.not_swapped,
-            longest_silence_ms: longest_outage.1.as_secs_f64() * 1e3,
-            silence_from: longest_outage.0.as_secs_f64(),
+            longest_silence_ms: outage_length.as_secs_f64() * 1e3,
+            silence_from: outage_start.as_secs_f64(),
             slices,
         }
     }

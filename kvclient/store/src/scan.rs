@@ -78,11 +78,20 @@ pub struct Scan {
 impl Scan {
     /// Starts an operation at the store's current revision.
     pub fn new(store: &Store, operation: Operation) -> Scan {
-        let mut start = Store::default();
-        (start.revision, start.compacted) = (store.revision, store.compacted);
-        start.gaps.clone_from(&store.gaps);
-        let (pending, collector) = (vec![Some(operation)], Collector::default());
-        Scan { start, pending, transactions: Vec::new(), collector, holds: None, pair_count: 0 }
+        let start = Store {
+            revision: store.revision,
+            compacted: store.compacted,
+            gaps: store.gaps.clone(),
+            ..Store::default()
+        };
+        Scan {
+            start,
+            pending: vec![Some(operation)],
+            transactions: Vec::new(),
+            collector: Collector::default(),
+            holds: None,
+            pair_count: 0,
+        }
     }
 
     /// Returns the number of pairs collected so far.
@@ -124,11 +133,13 @@ impl Scan {
         match pending.last_mut().expect("the operation has not been answered") {
             Some(Operation::Read(read)) => {
                 start.check_revision(read)?;
-                let (mut keys, revision) = (read.keys.clone(), read.revision);
-                let add = |key: &_, version: VersionRef<'_>| collector.add(read, key, version);
-                let is_done =
-                    store.visit(&mut keys, revision.unwrap_or(start.revision), budget, add);
+                let revision = read.revision.unwrap_or(start.revision);
+                let mut keys = read.keys.clone();
+                let is_done = store.visit(&mut keys, revision, budget, |key, version| {
+                    collector.add(read, key, version);
+                });
                 read.keys = keys;
+
                 *budget -= collector.move_sorted(*budget);
                 if is_done && collector.sorted.is_empty() {
                     *pair_count += collector.result.pairs.len();
@@ -136,6 +147,7 @@ impl Scan {
                 }
             }
             Some(Operation::Txn(txn)) => {
+                // Check one condition per call, and remove it if it holds.
                 if let Some(compare) = txn.compare.last_mut() {
                     let mut keys = compare.keys.clone();
                     let is_done = store.visit(&mut keys, start.revision, budget, |_, version| {
@@ -145,16 +157,20 @@ impl Scan {
                     if !is_done && *holds != Some(false) {
                         return Ok(None);
                     }
+                    // A condition that has met no key is compared with a missing key.
                     if holds.take().unwrap_or_else(|| satisfies(compare, VersionRef::default())) {
                         txn.compare.pop();
                         return Ok(None);
                     }
                 }
+
+                // All conditions hold, or one has failed: replace the transaction with a branch.
                 let succeeded = txn.compare.is_empty();
                 let branch = take(if succeeded { &mut txn.success } else { &mut txn.failure });
                 transactions.push((succeeded, Vec::new()));
                 pending.pop();
-                pending.extend([None].into_iter().chain(branch.into_iter().rev().map(Some)));
+                pending.push(None);
+                pending.extend(branch.into_iter().rev().map(Some));
             }
             Some(_) => panic!("operations that write must be executed as commands"),
             None => {

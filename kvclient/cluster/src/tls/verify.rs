@@ -140,13 +140,22 @@ pub fn explain_tls_error(error: io::Error) -> io::Error {
 /// If a handshake failed because of a certificate, logs the reason. Each reason is logged at most
 /// once a minute.
 pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
+    if let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>())
+        && let Some(reason) = refusal_reason(cause)
+        && should_log(reason)
+    {
+        let from = client.map(tracing::field::display);
+        tracing::warn!(from, %cause, "refused a client: {reason}");
+    }
+}
+
+/// Returns what is wrong with a client's certificate, or `None` if the error has another cause.
+fn refusal_reason(cause: &Error) -> Option<&'static str> {
     use CertificateError::{
         BadSignature, Expired, ExpiredContext, InvalidPurpose, InvalidPurposeContext, NotValidYet,
         NotValidYetContext, UnknownIssuer,
     };
-    let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>()) else {
-        return;
-    };
+
     let reason = match cause {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
             "its certificate was not issued by a trusted CA. Give it one from the cluster's \
@@ -167,12 +176,18 @@ pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
              `extendedKeyUsage=clientAuth`"
         }
         Error::NoCertificatesPresented => "it sent no certificate. Create one with `kv tls client`",
-        _ => return,
+        _ => return None,
     };
-    if should_log(reason) {
-        let from = client.map(tracing::field::display);
-        tracing::warn!(from, %cause, "refused a client: {reason}");
+    Some(reason)
+}
+
+fn format_date(time: UnixTime) -> String {
+    if let Ok(seconds) = i64::try_from(time.as_secs())
+        && let Ok(date) = ASN1Time::from_timestamp(seconds)
+    {
+        return date.to_string();
     }
+    String::new()
 }
 
 fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Path) -> String {
@@ -180,11 +195,7 @@ fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Pa
         BadSignature, Expired, ExpiredContext, InvalidPurposeContext, NotValidForNameContext,
         NotValidYetContext, UnknownIssuer,
     };
-    let format_date = |time: UnixTime| {
-        let time =
-            i64::try_from(time.as_secs()).ok().and_then(|time| ASN1Time::from_timestamp(time).ok());
-        time.map(|time| time.to_string()).unwrap_or_default()
-    };
+
     let Error::InvalidCertificate(error) = error else {
         return format!("cannot verify the certificate: {error}");
     };

@@ -16,8 +16,10 @@ pub type Batch = BTreeMap<String, String>;
 /// Keys and values that are binary or intentionally empty: see [`AnyEntry::Other`].
 pub type BinaryBatch = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Maximum number of keys in a batch, and the size in bytes at which a batch is full.
-const MAX_BATCH: (usize, usize) = (256, 1 << 20);
+/// Maximum number of keys in a batch.
+const MAX_BATCH_KEYS: usize = 256;
+/// The size in bytes at which a batch is full.
+const FULL_BATCH_BYTES: usize = 1 << 20;
 
 /// Reads a file and sends its batches, followed by an error if reading fails. Stops when the
 /// receiver is dropped. This blocks, so call it on a separate thread.
@@ -45,42 +47,68 @@ struct ReceiverDropped;
 
 type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
 
+/// The entries that have not been sent yet.
+#[derive(Default)]
+struct PendingBatch {
+    texts: Batch,
+    binary: BinaryBatch,
+    bytes: usize,
+}
+
+impl PendingBatch {
+    /// Whether the batch has room for the entry, and does not contain its key yet.
+    fn accepts(&self, entry: &AnyEntry) -> bool {
+        let key = match entry {
+            AnyEntry::Text(Entry { key, .. }) => key.as_bytes(),
+            AnyEntry::Other(key, _) => key,
+        };
+        let has_key = self.binary.contains_key(key)
+            || std::str::from_utf8(key).is_ok_and(|key| self.texts.contains_key(key));
+        let is_full = self.texts.len() + self.binary.len() >= MAX_BATCH_KEYS
+            || self.bytes >= FULL_BATCH_BYTES;
+        !has_key && !is_full
+    }
+
+    fn add(&mut self, entry: AnyEntry) {
+        match entry {
+            AnyEntry::Text(Entry { key, value }) => {
+                self.bytes += key.len() + value.len();
+                self.texts.insert(key, value);
+            }
+            AnyEntry::Other(key, value) => {
+                self.bytes += key.len() + value.len();
+                self.binary.insert(key, value);
+            }
+        }
+    }
+}
+
 fn send_batches<T>(
     read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
     make_batch: impl Fn(Batch, BinaryBatch) -> T,
     sender: &Sender<Result<T, String>>,
 ) {
-    let mut texts = Batch::new();
-    let mut binary = BinaryBatch::new();
-    let mut bytes = 0;
+    let mut pending = PendingBatch::default();
     let result = read(&mut |entry| {
-        let (key, length) = match &entry {
-            AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), key.len() + value.len()),
-            AnyEntry::Other(key, value) => (&key[..], key.len() + value.len()),
-        };
-        let exists = binary.contains_key(key)
-            || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
-        if texts.len() + binary.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || exists {
-            bytes = 0;
-            let full_batch = make_batch(std::mem::take(&mut texts), std::mem::take(&mut binary));
-            sender.blocking_send(Ok(full_batch)).map_err(|_| ReceiverDropped)?;
+        if !pending.accepts(&entry) {
+            let PendingBatch { texts, binary, .. } = std::mem::take(&mut pending);
+            sender.blocking_send(Ok(make_batch(texts, binary))).map_err(|_| ReceiverDropped)?;
         }
-        bytes += length;
-        match entry {
-            AnyEntry::Text(Entry { key, value }) => drop(texts.insert(key, value)),
-            AnyEntry::Other(key, value) => drop(binary.insert(key, value)),
-        }
+        pending.add(entry);
         Ok(())
     });
     let error = match result {
         Ok(()) => None,
-        Err(ReadError::Invalid(reason)) => Some(Err(reason)),
+        Err(ReadError::Invalid(reason)) => Some(reason),
         Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
-    let rest = Some(Ok(make_batch(texts, binary))).filter(|_| bytes > 0);
-    for last in rest.into_iter().chain(error) {
-        if sender.blocking_send(last).is_err() {
-            return;
-        }
+
+    let PendingBatch { texts, binary, bytes } = pending;
+    if bytes > 0 && sender.blocking_send(Ok(make_batch(texts, binary))).is_err() {
+        return;
+    }
+    if let Some(reason) = error {
+        // This fails only if the receiver has been dropped.
+        let _ = sender.blocking_send(Err(reason));
     }
 }

@@ -80,33 +80,27 @@ pub(crate) fn read<E>(
     evidence: FormatEvidence,
     mut on_entry: impl FnMut(Entry) -> Result<(), ReadError<E>>,
 ) -> Result<(), ReadError<E>> {
-    let invalid = |line: u64, reason: &str| ReadError::Invalid(format!("line {line}: {reason}"));
-    let mut read_line = |number| {
-        let mut line = Vec::new();
-        match (&mut input).take(MAX_ENTRY_BYTES as u64).read_until(b'\n', &mut line) {
-            Ok(MAX_ENTRY_BYTES) => Err(invalid(number, &TooLarge.to_string())),
-            result => result.map(|_| line).map_err(|error| ReadError::Invalid(error.to_string())),
-        }
-    };
-    let mut first = read_line(1)?;
+    let mut first = read_line(&mut input, 1)?;
     // Spreadsheets declare the delimiter on a separate line.
     let (delimiter_line, before) = match first.trim_ascii_end() {
         [b's', b'e', b'p', b'=', delimiter] => (Some(*delimiter), 1),
         _ => (None, 0),
     };
     if delimiter_line.is_some() {
-        first = read_line(2)?;
+        first = read_line(&mut input, 2)?;
     }
     let delimiter = match delimiter.or(delimiter_line) {
         Some(delimiter) => delimiter,
         None => find_delimiter(&first).map_err(|error| invalid(before + 1, &error.to_string()))?,
     };
+
     let names = parse_row(&first, delimiter);
     let header_columns = parse_header(&names);
     let is_certain = header_columns.is_some() || delimiter_line.is_some();
     // With `key, value`, the space is part of the delimiter.
     let has_leading_spaces =
         header_columns.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
+
     let mut text = QuoteChecker::new(Cursor::new(first).chain(input), delimiter, before + 1);
     if header_columns.is_none() {
         text.reject_leading_spaces(if is_certain || evidence == FormatEvidence::Declared {
@@ -115,6 +109,7 @@ pub(crate) fn read<E>(
             MAYBE_NOT_CSV_MESSAGE
         });
     }
+
     let mut rows = builder(delimiter).from_reader(text);
     for row in rows.byte_records().skip(usize::from(header_columns.is_some())) {
         let row = row.map_err(|error| ReadError::Invalid(error.to_string()))?;
@@ -123,14 +118,12 @@ pub(crate) fn read<E>(
         if used_columns(&row) == 0 {
             continue;
         }
+
         let (key, value) = key_value_columns(&row, header_columns, used_columns(&names), delimiter)
             .map_err(|error| invalid(line, &error.to_string()))?;
-        let text = |column: usize| {
-            let cell = &row[column];
-            let space = if has_leading_spaces && column > 0 { &b" "[..] } else { b"" };
-            String::from_utf8(cell.strip_prefix(space).unwrap_or(cell).to_vec())
-        };
-        let (Ok(key), Ok(value)) = (text(key), text(value)) else {
+        let key = cell_text(&row, key, has_leading_spaces);
+        let value = cell_text(&row, value, has_leading_spaces);
+        let (Some(key), Some(value)) = (key, value) else {
             return Err(invalid(line, "not valid UTF-8 or UTF-16. Save the file as UTF-8"));
         };
         if !is_certain && !evidence.accepts_key(&key) {
@@ -140,6 +133,28 @@ pub(crate) fn read<E>(
         on_entry(entry)?;
     }
     Ok(())
+}
+
+fn invalid<E>(line: u64, reason: &str) -> ReadError<E> {
+    ReadError::Invalid(format!("line {line}: {reason}"))
+}
+
+fn read_line<E>(input: &mut impl BufRead, number: u64) -> Result<Vec<u8>, ReadError<E>> {
+    let mut line = Vec::new();
+    match input.take(MAX_ENTRY_BYTES as u64).read_until(b'\n', &mut line) {
+        Ok(MAX_ENTRY_BYTES) => Err(invalid(number, &TooLarge.to_string())),
+        Ok(_) => Ok(line),
+        Err(error) => Err(ReadError::Invalid(error.to_string())),
+    }
+}
+
+/// Returns a cell without the space that belongs to the delimiter, or `None` if it is not UTF-8.
+fn cell_text(row: &ByteRecord, column: usize, has_leading_spaces: bool) -> Option<String> {
+    let mut cell = &row[column];
+    if has_leading_spaces && column > 0 {
+        cell = cell.strip_prefix(b" ").unwrap_or(cell);
+    }
+    String::from_utf8(cell.to_vec()).ok()
 }
 
 /// Returns the indexes of the key and value cells in a row, or an error if data would be lost.
@@ -202,19 +217,24 @@ fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
 
 /// Detects the delimiter in this line.
 fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
-    let delimiters = || b",;\t".iter().copied();
-    if let Some(delimiter) =
-        delimiters().find(|delimiter| parse_header(&parse_row(line, *delimiter)).is_some())
-    {
-        return Ok(delimiter);
+    let mut with_two_columns = Vec::new();
+    let mut with_more_columns = None;
+    for delimiter in [b',', b';', b'\t'] {
+        let row = parse_row(line, delimiter);
+        if parse_header(&row).is_some() {
+            return Ok(delimiter);
+        }
+        match used_columns(&row) {
+            2 => with_two_columns.push(delimiter),
+            3.. if with_more_columns.is_none() => with_more_columns = Some(delimiter),
+            _ => {}
+        }
     }
-    let count_columns = |delimiter: &u8| used_columns(&parse_row(line, *delimiter));
-    match delimiters().filter(|delimiter| count_columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
+
+    match with_two_columns[..] {
         [delimiter] => Ok(delimiter),
         // If there are more columns, parsing the row will return a better error.
-        [] => delimiters()
-            .find(|delimiter| count_columns(delimiter) > 2)
-            .ok_or(ColumnError::NoDelimiter),
+        [] => with_more_columns.ok_or(ColumnError::NoDelimiter),
         _ => Err(ColumnError::AmbiguousDelimiter),
     }
 }

@@ -182,8 +182,10 @@ struct Fields {
     /// Whether the object is an export with `keys`.
     is_export: bool,
     producer: Producer,
-    /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
-    is_encoded: (bool, bool),
+    /// Whether the key is base64, as `kv list --json` and the HTTP API encode binary data.
+    is_key_encoded: bool,
+    /// Whether the value is base64.
+    is_value_encoded: bool,
     /// A field specific to Consul or etcd.
     foreign_field: Option<String>,
     /// All fields and their values, which may turn out to be user keys. `None` once a non-text
@@ -224,16 +226,17 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                 }
                 "kvs" => {
                     map.next_value_seed(ItemSeed { entries: self.entries, is_top_level: false })?;
-                    (fields.is_export, fields.producer) = (true, Producer::Etcd);
+                    fields.is_export = true;
+                    fields.producer = Producer::Etcd;
                     None
                 }
                 "key" | "keyBase64" => {
-                    fields.is_encoded.0 = name == "keyBase64";
+                    fields.is_key_encoded = name == "keyBase64";
                     fields.key = map.next_value_seed(StringSeed::new("the key"))?;
                     fields.key.clone()
                 }
                 "value" | "valueBase64" => {
-                    fields.is_encoded.1 = name == "valueBase64";
+                    fields.is_value_encoded = name == "valueBase64";
                     // Consul writes null for an empty value.
                     fields.value =
                         Some(map.next_value_seed(StringSeed {
@@ -243,12 +246,13 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     fields.value.clone().flatten()
                 }
                 "Key" => {
-                    (fields.key, fields.foreign_field) = (map.next_value()?, Some(name.clone()));
+                    fields.key = map.next_value()?;
+                    fields.foreign_field = Some(name.clone());
                     fields.key.clone()
                 }
                 "Value" => {
-                    (fields.value, fields.foreign_field) =
-                        (Some(map.next_value()?), Some(name.clone()));
+                    fields.value = Some(map.next_value()?);
+                    fields.foreign_field = Some(name.clone());
                     fields.value.clone().flatten()
                 }
                 "index" => into_string(map.next_value()?),
@@ -270,18 +274,19 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     None => return Err(de::Error::custom(ImportError::UnexpectedField(name))),
                 },
             };
-            fields.text_fields = fields.text_fields.take().zip(text).map(|(mut texts, text)| {
-                texts.push((name, text));
-                texts
-            });
+            match (&mut fields.text_fields, text) {
+                (Some(texts), Some(text)) => texts.push((name, text)),
+                _ => fields.text_fields = None,
+            }
         }
+
         match fields.text_fields.take() {
             // A single field may be an incomplete entry.
             Some(texts) if fields.key.is_none() && fields.value.is_none() && !texts.is_empty() => {
-                let mut texts = texts.into_iter();
-                texts
-                    .try_for_each(|(key, value)| self.entries.add_flat(key, value))
-                    .map_err(de::Error::custom)
+                for (key, value) in texts {
+                    self.entries.add_flat(key, value).map_err(de::Error::custom)?;
+                }
+                Ok(())
             }
             _ => fields.finish(self.entries).map_err(de::Error::custom),
         }
@@ -291,37 +296,37 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
 impl Fields {
     /// Emits the object if it is an entry.
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), ImportError> {
-        let Fields { key, value, is_export, producer: from, foreign_field, is_encoded, .. } = self;
-        match (key, value, is_export, from) {
-            _ if self.has_duplicates => Err(ImportError::Duplicates),
-            (_, _, _, Producer::Other) if foreign_field.is_some() => {
-                Err(ImportError::UnexpectedField(foreign_field.unwrap_or_default()))
+        if self.has_duplicates {
+            return Err(ImportError::Duplicates);
+        }
+        if matches!(self.producer, Producer::Other)
+            && let Some(name) = self.foreign_field
+        {
+            return Err(ImportError::UnexpectedField(name));
+        }
+
+        // An export's entries were emitted while it was read.
+        if self.is_export {
+            let is_also_entry = self.key.is_some() || self.value.is_some();
+            return if is_also_entry { Err(ImportError::Shape) } else { Ok(()) };
+        }
+
+        let key = self.key.ok_or(ImportError::Shape)?;
+        match (self.producer, self.value) {
+            (Producer::Other, Some(Some(value))) => {
+                if !self.is_key_encoded && !self.is_value_encoded {
+                    return entries.add(AnyEntry::Text(Entry { key, value }), true);
+                }
+                let key = field_bytes(key, self.is_key_encoded)?;
+                let value = field_bytes(value, self.is_value_encoded)?;
+                entries.add(AnyEntry::from_export(key, value), true)
             }
-            (None, None, true, _) => Ok(()),
-            (Some(key), Some(Some(value)), false, Producer::Other)
-                if is_encoded == (false, false) =>
-            {
-                entries.add(AnyEntry::Text(Entry { key, value }), true)
-            }
-            (Some(key), Some(Some(value)), false, Producer::Other) => {
-                let bytes = |text: String, is_encoded| {
-                    if is_encoded {
-                        decode_base64(&text, || format!("{text:?}"))
-                    } else {
-                        Ok(text.into_bytes())
-                    }
-                };
-                entries.add(
-                    AnyEntry::from_export(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?),
-                    true,
-                )
-            }
-            (Some(key), Some(value), false, Producer::Consul) => {
+            (Producer::Consul, Some(value)) => {
                 let value =
                     decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
                 entries.add(AnyEntry::from_export(key.into_bytes(), value), true)
             }
-            (Some(key), value, false, Producer::Etcd) => {
+            (Producer::Etcd, value) => {
                 let bytes = decode_base64(&key, || format!("the key {key:?}"))?;
                 let has_value = value.is_some();
                 let value = decode_base64(&value.flatten().unwrap_or_default(), || {
@@ -379,6 +384,10 @@ fn resembles_entry(fields: &[AnyEntry]) -> bool {
 /// Returns the text if the value is a string.
 fn into_string(value: Value) -> Option<String> {
     if let Value::String(text) = value { Some(text) } else { None }
+}
+
+fn field_bytes(text: String, is_encoded: bool) -> Result<Vec<u8>, ImportError> {
+    if is_encoded { decode_base64(&text, || format!("{text:?}")) } else { Ok(text.into_bytes()) }
 }
 
 /// Decodes base64 from a Consul or etcd export.

@@ -30,8 +30,10 @@ pub(crate) struct QuoteChecker<R> {
     line: u64,
     /// The line on which the last quoted cell started.
     start_line: u64,
-    /// The line on which the current row started, and the row's length so far.
-    row: (u64, usize),
+    /// The line on which the current row started.
+    row_line: u64,
+    /// The length of the current row so far.
+    row_bytes: usize,
     error: Option<QuoteError>,
     /// The error to report for an unquoted cell with a leading space, if leading spaces are not
     /// allowed.
@@ -65,7 +67,8 @@ impl<R: BufRead> QuoteChecker<R> {
             state: QuoteState::Start,
             line,
             start_line: line,
-            row: (line, 0),
+            row_line: line,
+            row_bytes: 0,
             error: None,
             leading_space_error: None,
         }
@@ -104,12 +107,25 @@ impl<R: BufRead> QuoteChecker<R> {
             },
             _ => QuoteState::Plain,
         };
-        self.line += u64::from(byte == b'\n');
-        self.row.1 += 1;
-        if matches!((self.state, byte), (QuoteState::Start, b'\n' | b'\r')) {
-            self.row = (self.line, 0);
+        self.advance_position(byte)
+    }
+
+    /// Counts a character that has been processed, and limits the length of its row.
+    fn advance_position(&mut self, byte: u8) -> Result<(), QuoteError> {
+        if byte == b'\n' {
+            self.line += 1;
         }
-        if self.row.1 > MAX_ENTRY_BYTES { Err(QuoteError::TooLarge(self.row.0)) } else { Ok(()) }
+        self.row_bytes += 1;
+
+        // A line break in a quoted cell does not end the row.
+        if matches!((self.state, byte), (QuoteState::Start, b'\n' | b'\r')) {
+            self.row_line = self.line;
+            self.row_bytes = 0;
+        }
+        if self.row_bytes > MAX_ENTRY_BYTES {
+            return Err(QuoteError::TooLarge(self.row_line));
+        }
+        Ok(())
     }
 }
 

@@ -90,6 +90,23 @@ impl Options {
     fn measures_failures(&self) -> bool {
         self.only.is_empty() && !self.auth
     }
+
+    fn round_count(&self) -> usize {
+        match self.rounds {
+            _ if self.crowd => 0,
+            Some(rounds) => rounds.max(1),
+            None if self.quick => 1,
+            None => 3,
+        }
+    }
+
+    fn large_store_keys(&self) -> u64 {
+        match self.keys {
+            Some(keys) => keys,
+            None if self.quick || self.crowd || !self.measures_failures() => 0,
+            None => 1_000_000,
+        }
+    }
 }
 
 /// The client protocol.
@@ -157,65 +174,81 @@ fn compare(options: &Options) -> anyhow::Result<()> {
             endurance::check(&raftlab_program, folder, Duration::from_secs(60 * minutes))
         });
     }
-    let etcd_program = if options.alone || options.crowd { None } else { EtcdCluster::program() };
-    if etcd_program.is_none() && !options.alone && !options.crowd {
+
+    let etcd_program = find_etcd(options);
+    let etcd_program = etcd_program.as_deref();
+    println!("System load before: {}\n", table::machine_load());
+    let (raftlab, etcd) = measure_all(options, &raftlab_program, etcd_program)?;
+
+    let etcd = etcd_program.is_some().then_some(&etcd);
+    println!("{}", table::text(&raftlab, etcd));
+    println!("System load after: {}", table::machine_load());
+    if let Some(path) = &options.json {
+        let json = table::json(&raftlab, etcd);
+        std::fs::write(path, json).with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// Returns the path of etcd, if it is to be measured and is installed.
+fn find_etcd(options: &Options) -> Option<PathBuf> {
+    if options.alone || options.crowd {
+        return None;
+    }
+    let program = EtcdCluster::program();
+    if program.is_none() {
         println!(
             "etcd was not found, so only this project's servers will be measured. To compare, \
              install it (Debian: apt install etcd-server; others: \
              github.com/etcd-io/etcd/releases), or set ETCD to the path of the binary.\n"
         );
     }
-    println!("System load before: {}\n", table::machine_load());
-    let rounds = options.rounds.unwrap_or(if options.quick { 1 } else { 3 }).max(1);
-    let rounds = if options.crowd { 0 } else { rounds };
+    program
+}
+
+/// Returns the results of this project's servers, and those of etcd.
+fn measure_all(
+    options: &Options,
+    raftlab_program: &Path,
+    etcd_program: Option<&Path>,
+) -> anyhow::Result<(Results, Results)> {
     let mut raftlab = Results::default();
     let mut etcd = Results::default();
+    let rounds = options.round_count();
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
-        measure::<RaftlabCluster>(&raftlab_program, options, &mut raftlab)?;
+        measure::<RaftlabCluster>(raftlab_program, options, &mut raftlab)?;
         if options.measures_failures() {
             raftlab.replacements.push(with_temp_dir(options, |folder| {
-                measure_replacement(
-                    &mut RaftlabCluster::start(&raftlab_program, folder)?,
-                    &raftlab_program,
-                    folder,
-                )
+                let mut cluster = RaftlabCluster::start(raftlab_program, folder)?;
+                measure_replacement(&mut cluster, raftlab_program, folder)
             })?);
         }
-        if let Some(etcd_program) = &etcd_program {
+        if let Some(etcd_program) = etcd_program {
             measure::<EtcdCluster>(etcd_program, options, &mut etcd)?;
         }
     }
+
     if options.crowd || (!options.quick && options.measures_failures()) {
         eprintln!("watchers and services");
         raftlab.idle_clients = Some(with_temp_dir(options, |folder| {
-            measure_idle_clients(&mut RaftlabCluster::start(&raftlab_program, folder)?)
+            measure_idle_clients(&mut RaftlabCluster::start(raftlab_program, folder)?)
         })?);
     }
-    let keys =
-        options.keys.unwrap_or(if options.quick || options.crowd || !options.measures_failures() {
-            0
-        } else {
-            1_000_000
-        });
+
+    let keys = options.large_store_keys();
     if keys > 0 {
         eprintln!("{keys} keys");
         raftlab.large_store = Some(with_temp_dir(options, |folder| {
-            measure_large_store(&mut RaftlabCluster::start(&raftlab_program, folder)?, keys)
+            measure_large_store(&mut RaftlabCluster::start(raftlab_program, folder)?, keys)
         })?);
-        if let Some(etcd_program) = &etcd_program {
+        if let Some(etcd_program) = etcd_program {
             etcd.large_store = Some(with_temp_dir(options, |folder| {
                 measure_large_store(&mut EtcdCluster::start(etcd_program, folder)?, keys)
             })?);
         }
     }
-    println!("{}", table::text(&raftlab, etcd_program.is_some().then_some(&etcd)));
-    println!("System load after: {}", table::machine_load());
-    if let Some(path) = &options.json {
-        let json = table::json(&raftlab, etcd_program.is_some().then_some(&etcd));
-        std::fs::write(path, json).with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(())
+    Ok((raftlab, etcd))
 }
 
 /// Returns the target directory, because the system's temporary directory is often in memory.

@@ -361,31 +361,30 @@ impl Side for EtcdCluster {
     fn start(program: &Path, folder: &Path) -> anyhow::Result<EtcdCluster> {
         let mut peers = allocate_addresses(2 * SERVER_COUNT)?;
         let clients = peers.split_off(SERVER_COUNT);
-        let url = |address: &str| format!("http://{address}");
         let members: Vec<String> =
-            peers.iter().enumerate().map(|(at, peer)| format!("m{at}={}", url(peer))).collect();
-        let command_for = |at: usize| {
+            peers.iter().enumerate().map(|(at, peer)| format!("m{at}=http://{peer}")).collect();
+
+        let mut commands = Vec::new();
+        for at in 0..SERVER_COUNT {
             let name = format!("m{at}");
-            let data = folder.join(format!("m{at}")).display().to_string();
-            let peer = url(&peers[at]);
-            let client_url = url(&clients[at]);
+            let data = folder.join(&name).display().to_string();
+            let peer_url = format!("http://{}", peers[at]);
+            let client_url = format!("http://{}", clients[at]);
             let options = [
                 ["--name", &name],
                 ["--data-dir", &data],
-                ["--listen-peer-urls", &peer],
-                ["--initial-advertise-peer-urls", &peer],
+                ["--listen-peer-urls", &peer_url],
+                ["--initial-advertise-peer-urls", &peer_url],
                 ["--listen-client-urls", &client_url],
                 ["--advertise-client-urls", &client_url],
                 ["--initial-cluster", &members.join(",")],
                 ["--quota-backend-bytes", "8589934592"],
                 ["--log-level", "error"],
             ];
-            (program.to_owned(), arguments(options.as_flattened()))
-        };
-        let servers = with_startup_context(Servers::start(
-            (0..SERVER_COUNT).map(command_for).collect(),
-            folder,
-        ))?;
+            commands.push((program.to_owned(), arguments(options.as_flattened())));
+        }
+
+        let servers = with_startup_context(Servers::start(commands, folder))?;
         let mut etcd = EtcdCluster { servers, clients };
         wait_for_first_write(&mut etcd)?;
         Ok(etcd)

@@ -1,6 +1,5 @@
 //! Formats the results as a table and as JSON.
 
-use crate::measurements::ReplacementLatency;
 use crate::speed::Speed;
 use crate::{BenchCase, Protocol, Results, Task};
 use raftlab_table::{LEFT, RIGHT};
@@ -97,9 +96,10 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
 fn write_other_results(text: &mut String, name: &str, results: &Results) -> std::fmt::Result {
     writeln!(text, "\n{name}")?;
     if let Some(idle_clients) = &results.idle_clients {
-        let used = idle_clients
-            .cpu_usage
-            .map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
+        let used = match idle_clients.cpu_usage {
+            Some(used) => format!("{:.0} %", used * 100.0),
+            None => "unknown".to_owned(),
+        };
         writeln!(
             text,
             "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU \
@@ -108,6 +108,7 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
             idle_clients.delivery_ms
         )?;
     }
+
     if results.failovers.is_empty() {
         return Ok(());
     }
@@ -118,16 +119,16 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
         "  leader killed: {outage_ms:.0} ms until the next successful operation; {}",
         verdicts.join(", ")
     )?;
+
     if !results.replacements.is_empty() {
-        let median_of =
-            |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
         writeln!(
             text,
             "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
-            median_of(|cost| cost.follower_ms),
-            median_of(|cost| cost.leader_ms)
+            median(&results.replacements, |cost| cost.follower_ms),
+            median(&results.replacements, |cost| cost.leader_ms)
         )?;
     }
+
     if let Some(large_store) = &results.large_store {
         writeln!(
             text,

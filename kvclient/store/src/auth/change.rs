@@ -43,8 +43,16 @@ pub enum AuthChange {
 pub(crate) struct RoleHolders(Option<BTreeMap<String, BTreeSet<String>>>);
 
 impl RoleHolders {
-    fn of(&mut self, role: &str) -> Option<&mut BTreeSet<String>> {
-        Some(self.0.as_mut()?.entry(role.to_owned()).or_default())
+    fn add(&mut self, role: &str, user: &str) {
+        if let Some(holders) = &mut self.0 {
+            holders.entry(role.to_owned()).or_default().insert(user.to_owned());
+        }
+    }
+
+    fn remove(&mut self, role: &str, user: &str) {
+        if let Some(holders) = &mut self.0 {
+            holders.entry(role.to_owned()).or_default().remove(user);
+        }
     }
 
     fn take(&mut self, role: &str, users: &BTreeMap<String, User>) -> BTreeSet<String> {
@@ -80,17 +88,20 @@ impl Auth {
         change: &AuthChange,
         holders: &mut RoleHolders,
     ) -> Result<(), AuthError> {
+        // The arms that return early leave the revision unchanged.
         let revision = self.revision + 1;
         match change {
             AuthChange::Enable { .. } if self.enabled => return Ok(()),
             AuthChange::Enable { token_key } => {
                 let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
                 require(root.roles.contains(ROOT), AuthError::NoRootRole)?;
-                (self.enabled, self.token_key) = (true, token_key.clone());
+                self.enabled = true;
+                self.token_key = token_key.clone();
                 return Ok(());
             }
             AuthChange::Disable if !self.enabled => return Ok(()),
             AuthChange::Disable => self.enabled = false,
+
             AuthChange::AddUser { user, hash } => {
                 require(!user.is_empty(), AuthError::EmptyUser)?;
                 require(!self.users.contains_key(user), AuthError::UserExists)?;
@@ -104,12 +115,14 @@ impl Auth {
             AuthChange::DeleteUser { user } => {
                 require(!self.enabled || user != ROOT, AuthError::RootRequired)?;
                 for role in self.users.remove(user).ok_or(AuthError::UserNotFound)?.roles {
-                    holders.of(&role).map(|names| names.remove(user));
+                    holders.remove(&role, user);
                 }
             }
             AuthChange::SetPassword { user, hash } => {
                 let user = self.user(user)?;
-                user.password = user.password.as_ref().map(|_| hash.clone());
+                if user.password.is_some() {
+                    user.password = Some(hash.clone());
+                }
                 user.password_revision = revision;
             }
             AuthChange::GrantRole { user, role } => {
@@ -119,13 +132,14 @@ impl Auth {
                 if !roles.insert(role.clone()) {
                     return Ok(());
                 }
-                holders.of(role).map(|names| names.insert(user.clone()));
+                holders.add(role, user);
             }
             AuthChange::RevokeRole { user, role } => {
                 require(!self.enabled || user != ROOT || role != ROOT, AuthError::RootRequired)?;
                 require(self.user(user)?.roles.remove(role), AuthError::RoleNotGranted)?;
-                holders.of(role).map(|names| names.remove(user));
+                holders.remove(role, user);
             }
+
             AuthChange::AddRole { role } => {
                 require(!role.is_empty(), AuthError::EmptyRole)?;
                 require(!self.roles.contains_key(role), AuthError::RoleExists)?;
@@ -139,31 +153,35 @@ impl Auth {
                 }
             }
             AuthChange::GrantPermission { role, permission } => {
-                let first = permission.keys.first();
-                require(
-                    !first.is_empty() && permission.keys.contains(first),
-                    AuthError::EmptyRange,
-                )?;
-                let permissions = self.role(role)?;
-                match permissions.iter_mut().find(|existing| existing.keys == permission.keys) {
-                    Some(existing) => existing.access = permission.access,
-                    None => {
-                        let index =
-                            permissions.partition_point(|existing| existing.keys.first() <= first);
-                        permissions.insert(index, permission.clone());
-                    }
-                }
+                self.grant_permission(role, permission)?;
             }
-            AuthChange::RevokePermission { role, keys } => {
-                let permissions = self.role(role)?;
-                require(
-                    permissions.iter().any(|existing| existing.keys == *keys),
-                    AuthError::PermissionNotGranted,
-                )?;
-                permissions.retain(|existing| existing.keys != *keys);
-            }
+            AuthChange::RevokePermission { role, keys } => self.revoke_permission(role, keys)?,
         }
         self.revision = revision;
+        Ok(())
+    }
+
+    fn grant_permission(&mut self, role: &str, permission: &Permission) -> Result<(), AuthError> {
+        let first = permission.keys.first();
+        require(!first.is_empty() && permission.keys.contains(first), AuthError::EmptyRange)?;
+
+        let permissions = self.role(role)?;
+        match permissions.iter_mut().find(|existing| existing.keys == permission.keys) {
+            Some(existing) => existing.access = permission.access,
+            None => {
+                // Permissions are sorted by their first key.
+                let index = permissions.partition_point(|existing| existing.keys.first() <= first);
+                permissions.insert(index, permission.clone());
+            }
+        }
+        Ok(())
+    }
+
+    fn revoke_permission(&mut self, role: &str, keys: &Keys) -> Result<(), AuthError> {
+        let permissions = self.role(role)?;
+        let is_granted = permissions.iter().any(|existing| existing.keys == *keys);
+        require(is_granted, AuthError::PermissionNotGranted)?;
+        permissions.retain(|existing| existing.keys != *keys);
         Ok(())
     }
 }
