@@ -137,36 +137,42 @@ impl Connections {
 
     fn try_admit(self: &Arc<Self>) -> Option<Slot> {
         let mut table = lock(&self.table);
-        let count = table.open.len();
-        if count >= self.limit {
-            if !std::mem::replace(&mut table.warned, true) {
-                tracing::warn!(
-                    "reached the limit of {count} HTTP connections (api.max-connections); each new \
-                     one replaces an idle one"
-                );
-            }
-            let is_idle = |(activity, since): (Activity, Instant)| match activity {
-                Activity::Idle => true,
-                Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
-                _ => since.elapsed() > STALL_TIMEOUT,
-            };
-            let has_capacity = table.close_idle(is_idle)
-                || count < self.limit + RESERVED_CONNECTIONS
-                || table.close_idle(|(activity, _)| activity <= Activity::Queued);
-            if !has_capacity {
-                return None;
-            }
-        } else if count < self.limit / 2 {
-            table.warned = false;
+        if !self.make_room(&mut table) {
+            return None;
         }
+
         let state =
             Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
-        let connection = Connection { state, close: Notify::new(), refused: Notify::new() };
+        let connection =
+            Arc::new(Connection { state, close: Notify::new(), refused: Notify::new() });
         let id = table.next_id;
-        let connection = Arc::new(connection);
         table.next_id += 1;
         table.open.insert(id, connection.clone());
         Some(Slot { id, connection, connections: self.clone() })
+    }
+
+    /// Returns whether there is room for a new connection, closing another one if necessary.
+    fn make_room(&self, table: &mut ConnectionTable) -> bool {
+        let count = table.open.len();
+        if count < self.limit / 2 {
+            table.warned = false;
+        }
+        if count < self.limit {
+            return true;
+        }
+
+        if !table.warned {
+            table.warned = true;
+            tracing::warn!(
+                "reached the limit of {count} HTTP connections (api.max-connections); each new one \
+                 replaces an idle one"
+            );
+        }
+
+        // A connection that is in use is closed only once the reserve is used up.
+        table.close_idle(is_idle)
+            || count < self.limit + RESERVED_CONNECTIONS
+            || table.close_idle(|(activity, _)| activity <= Activity::Queued)
     }
 
     /// Closes an idle connection because the open file limit has been reached.
@@ -180,6 +186,15 @@ impl Connections {
             );
         }
         table.close_idle(|(activity, _)| activity <= Activity::Receiving);
+    }
+}
+
+/// Whether a connection is unused, or has made no progress for too long.
+fn is_idle((activity, since): (Activity, Instant)) -> bool {
+    match activity {
+        Activity::Idle => true,
+        Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
+        _ => since.elapsed() > STALL_TIMEOUT,
     }
 }
 

@@ -37,22 +37,15 @@ impl Query {
         let mut selector = None;
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let bytes = decode(&value.replace('+', " "));
-            let value = String::from_utf8_lossy(&bytes);
             if !allowed.contains(&name) {
-                let allowed = if allowed.is_empty() {
-                    "none".to_owned()
-                } else {
-                    format!("one of: {}", allowed.join(", "))
-                };
-                return Err(ApiError::bad_request(format!(
-                    "unknown parameter `{}`; expected {allowed}",
-                    name.escape_debug()
-                )));
+                return Err(unknown_parameter_error(name, allowed));
             }
             if matches!(name, "key" | "prefix") && *selector.get_or_insert(name) != name {
                 return Err(ApiError::bad_request("expected either `key` or `prefix`"));
             }
+
+            let bytes = decode(&value.replace('+', " "));
+            let value = String::from_utf8_lossy(&bytes);
             match name {
                 "consistency" => query.consistency = value.parse().map_err(ApiError::invalid)?,
                 "raw" => query.raw = parse_flag(name, &value)?,
@@ -67,6 +60,16 @@ impl Query {
         }
         Ok(query)
     }
+}
+
+fn unknown_parameter_error(name: &str, allowed: &[&str]) -> ApiError {
+    let expected = if allowed.is_empty() {
+        "none".to_owned()
+    } else {
+        format!("one of: {}", allowed.join(", "))
+    };
+    let name = name.escape_debug();
+    ApiError::bad_request(format!("unknown parameter `{name}`; expected {expected}"))
 }
 
 /// Parses a flag: `?raw`, `?raw=true` and `?raw=1` are equivalent.

@@ -57,8 +57,10 @@ fn text_or_base64(
     text: Option<String>,
     base64: Option<String>,
 ) -> Result<Option<Bytes>, ApiError> {
-    let is_present = text.is_some() || base64.is_some();
-    is_present.then(|| bytes(name, text, base64)).transpose().map_err(ApiError::invalid)
+    if text.is_none() && base64.is_none() {
+        return Ok(None);
+    }
+    bytes(name, text, base64).map(Some).map_err(ApiError::invalid)
 }
 
 /// Returns the expected value. `Some(None)`: the key must not exist.
@@ -126,15 +128,26 @@ pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
     if body.is_empty() {
         return Ok(Write::Delete);
     }
-    let invalid_body_error = |error: &dyn std::fmt::Display| {
-        ApiError::bad_request(format!(
-            r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {error}"#
-        ))
-    };
-    let body: Body =
-        serde_json::from_slice(strip_bom(body)).map_err(|error| invalid_body_error(&error))?;
-    let from = condition(body.only_if, body.if_base64)?;
-    from.map(|from| Write::Swap(from, None)).ok_or_else(|| invalid_body_error(&"`if` is missing"))
+
+    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(invalid_deletion_error)?;
+    match condition(body.only_if, body.if_base64)? {
+        Some(from) => Ok(Write::Swap(from, None)),
+        None => Err(invalid_deletion_error("`if` is missing")),
+    }
+}
+
+fn invalid_deletion_error(cause: impl std::fmt::Display) -> ApiError {
+    ApiError::bad_request(format!(
+        r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {cause}"#
+    ))
+}
+
+fn to_text(bytes: &[u8]) -> Option<String> {
+    std::str::from_utf8(bytes).ok().map(str::to_owned)
+}
+
+fn to_non_empty_text(bytes: &[u8]) -> Option<String> {
+    to_text(bytes).filter(|text| !text.is_empty())
 }
 
 impl Write {
@@ -161,38 +174,39 @@ impl Write {
     /// Returns the equivalent call for the legacy service, which supports only text and treats an
     /// empty value as a missing key. `None` if there is no equivalent.
     pub(crate) fn to_legacy_call(&self, key: &[u8]) -> Option<KvCall> {
-        let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
-        let to_non_empty_text = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
-        let from =
-            |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
-        let key = text(key)?;
+        let key = to_text(key)?;
         let call = match self {
             Write::Put(value) => KvCall::Put { key, value: to_non_empty_text(value)? },
             Write::Append(value) => KvCall::Append { key, value: to_non_empty_text(value)? },
-            Write::Swap(old, None) => KvCall::Cas { key, from: from(old)?, to: String::new() },
-            Write::Swap(old, Some(to)) => {
-                KvCall::Cas { key, from: from(old)?, to: to_non_empty_text(to)? }
+            Write::Swap(old, new) => {
+                let from = to_text(old.as_deref().unwrap_or_default())?;
+                let to = match new {
+                    Some(new) => to_non_empty_text(new)?,
+                    None => String::new(),
+                };
+                KvCall::Cas { key, from, to }
             }
             Write::Delete => KvCall::Delete { key },
         };
+
         let compared_bytes = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
+        if call.key().len() + self.len() + compared_bytes > MAX_OPERATION_BYTES {
+            return None;
+        }
         Some(call)
-            .filter(|call| call.key().len() + self.len() + compared_bytes <= MAX_OPERATION_BYTES)
     }
 
     /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the
     /// condition is not met.
     pub(crate) fn new_value(&self, current: Option<&Bytes>) -> Option<Option<Bytes>> {
+        let current_bytes: &[u8] = current.map_or(&[], |current| current);
         match self {
             Write::Put(value) => Some(Some(value.clone())),
-            Write::Append(suffix) => {
-                Some(Some([current.map_or(&[][..], |current| current), suffix].concat().into()))
-            }
-            Write::Swap(None, to) => current.is_none().then(|| to.clone()),
+            Write::Append(suffix) => Some(Some([current_bytes, suffix].concat().into())),
+            Write::Swap(None, to) if current.is_none() => Some(to.clone()),
             // Older clients also use an empty string to mean a missing key.
-            Write::Swap(Some(from), to) => {
-                (current.map_or(&[][..], |current| current) == &**from).then(|| to.clone())
-            }
+            Write::Swap(Some(from), to) if current_bytes == &**from => Some(to.clone()),
+            Write::Swap(..) => None,
             Write::Delete => Some(None),
         }
     }

@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use chaos::{Lesson, Outcome, run_lesson};
 use clap::{Parser, ValueEnum};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -49,39 +49,41 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         LessonName::NoJoint => Lesson::NoJoint,
         LessonName::EarlyVote => Lesson::EarlyVote,
     };
-    let out_dir = match &arguments.out {
-        Some(out_dir) if out_dir.exists() => {
+    let out_dir = choose_out_dir(arguments.out.as_deref())?;
+
+    let faulty = play(lesson, "kvserver-lesson", lesson.mode(), &out_dir)?;
+    let safe = play(lesson, "kvserver", "safe", &out_dir)?;
+    println!("\nTraces, logs and disks: {}", out_dir.display());
+    Ok(!faulty.kept && !faulty.broken.is_empty() && safe.kept && safe.broken.is_empty())
+}
+
+/// Returns a directory that does not exist. Only the default one is deleted to that end.
+fn choose_out_dir(requested: Option<&Path>) -> anyhow::Result<PathBuf> {
+    if let Some(out_dir) = requested {
+        if out_dir.exists() {
             bail!("{} already exists; choose a new directory with --out", out_dir.display());
         }
-        Some(out_dir) => out_dir.clone(),
-        None => {
-            let target = raftlab_cargo::target_dir(raftlab_cargo::workspace_root())?;
-            let out_dir = target.join("raftlab/lesson");
-            if out_dir.exists() {
-                fs::remove_dir_all(&out_dir)
-                    .with_context(|| format!("cannot delete {}", out_dir.display()))?;
-            }
-            out_dir
-        }
-    };
-    let play = |program: &str, cluster: &str| {
-        println!("\n== {cluster}");
-        let start = Instant::now();
-        let mut print_step =
-            |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
-        let program = raftlab_cargo::program(program)?;
-        let outcome =
-            run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
-        print(&outcome);
-        anyhow::Ok(outcome)
-    };
-    let faulty_outcome = play("kvserver-lesson", lesson.mode())?;
-    let safe_outcome = play("kvserver", "safe")?;
-    println!("\nTraces, logs and disks: {}", out_dir.display());
-    Ok(!faulty_outcome.kept
-        && !faulty_outcome.broken.is_empty()
-        && safe_outcome.kept
-        && safe_outcome.broken.is_empty())
+        return Ok(out_dir.to_owned());
+    }
+
+    let target = raftlab_cargo::target_dir(raftlab_cargo::workspace_root())?;
+    let out_dir = target.join("raftlab/lesson");
+    if out_dir.exists() {
+        fs::remove_dir_all(&out_dir)
+            .with_context(|| format!("cannot delete {}", out_dir.display()))?;
+    }
+    Ok(out_dir)
+}
+
+/// Runs the lesson on one cluster, and prints its steps and its outcome.
+fn play(lesson: Lesson, program: &str, cluster: &str, out_dir: &Path) -> anyhow::Result<Outcome> {
+    println!("\n== {cluster}");
+    let start = Instant::now();
+    let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
+    let program = raftlab_cargo::program(program)?;
+    let outcome = run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
+    print(&outcome);
+    Ok(outcome)
 }
 
 fn print(outcome: &Outcome) {

@@ -65,147 +65,137 @@ pub(crate) fn run() -> Result<(), Failure> {
 }
 
 fn command() -> Command {
-    let add_settings = |command: Command| {
-        let file = Arg::new("config")
-            .long("config")
-            .value_name("FILE")
-            .value_parser(value_parser!(PathBuf));
-        let file = file.help(format!("YAML settings file; can also be set with {CONFIG_VARIABLE}"));
-        command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
-    };
-    let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
-    let yes_flag = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
-    let until_stdin_closes = Arg::new("until-stdin-closes")
-        .long("until-stdin-closes")
-        .action(ArgAction::SetTrue)
-        .hide(true);
     Command::new("kvserver")
         .version(env!("CARGO_PKG_VERSION"))
         .about("A replicated key/value store")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(dev_command())
-        .subcommand(
-            add_settings(Command::new("run").about("Run one server of a cluster"))
-                .arg(until_stdin_closes),
-        )
-        .subcommand(add_settings(
-            Command::new("check").about("Check the settings and show where each value was set"),
-        ))
-        .subcommand(
-            add_settings(Command::new("recover").about(
-                "Create a new cluster from this server's data after a majority of the servers have \
-                 been permanently lost",
-            ))
-            .arg(yes_flag.help(
-                "Perform the recovery. Without this flag, the command only explains what would \
-                 happen",
-            )),
-        )
-        .subcommand(add_settings(Command::new("adopt").about(
-            "Use a copied data directory in place of the original, which is lost and must never be \
-             started again",
-        )))
-        .subcommand(
-            add_settings(Command::new("restore").about(
-                "Create a new cluster in this server's empty data directory, from a `kv backup` \
-                 file or an etcd snapshot",
-            ))
-            .arg(
-                Arg::new("backup")
-                    .value_name("BACKUP")
-                    .required(true)
-                    .value_parser(value_parser!(PathBuf))
-                    .help("The file; `-` is standard input"),
-            )
-            .arg(Arg::new("bump-revision").long("bump-revision").action(ArgAction::SetTrue).help(
-                "Skip the revisions that may have been used after an etcd snapshot was taken, so \
-                 that clients notice the lost writes. Always done for a `kv backup` file",
-            )),
-        )
-        .subcommand(
-            Command::new("completion").about("Print a completion script for your shell").arg(
-                Arg::new("shell")
-                    .required(true)
-                    .value_parser(value_parser!(Shell))
-                    .help("The shell"),
-            ),
-        )
-        .subcommand(
-            Command::new("man").about("Write a manual page for each command to a directory").arg(
-                Arg::new("folder")
-                    .value_name("DIR")
-                    .required(true)
-                    .value_parser(value_parser!(PathBuf))
-                    .help("The directory"),
-            ),
-        )
-        .subcommand(
-            add_settings(Command::new("health").about(
-                "Check whether the server on this machine is alive. Exits with status 0 if it is, \
-                 and 1 otherwise",
-            ))
-            .arg(ready.help("Also check whether it is ready for requests")),
-        )
+        .subcommand(run_command())
+        .subcommand(check_command())
+        .subcommand(recover_command())
+        .subcommand(adopt_command())
+        .subcommand(restore_command())
+        .subcommand(completion_command())
+        .subcommand(man_command())
+        .subcommand(health_command())
 }
 
 fn dev_command() -> Command {
-    let make_option =
-        |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
-            Arg::new(name).long(name).value_name(value).default_value(default).help(help)
-        };
+    let data = option_with_default("data", "DIR", "kv-data")
+        .value_parser(value_parser!(PathBuf))
+        .help("Data directory for the servers");
+    let servers = option_with_default("servers", "COUNT", "3")
+        .value_parser(value_parser!(u8).range(1..=9))
+        .help("Number of servers: 3 servers tolerate one failure, 5 tolerate two");
+    let service = Arg::new("service")
+        .long("service")
+        .value_name("SERVICE")
+        .value_parser(value_parser!(kv_node::Service))
+        .help(
+            "Service for a new cluster: `store`, or `lab` for your code from labs 1 and 3 \
+             [default: store]",
+        );
+    let more = Arg::new("more").last(true).num_args(0..).value_name("SETTINGS").help(
+        "Options to pass to `kvserver run` for every server, for example -- --raft-heartbeat 100ms",
+    );
+
     Command::new("dev")
         .about("Run a whole cluster in this terminal for development")
+        .arg(data)
+        .arg(servers)
+        .arg(port_option("http", "8080").help("First HTTP port"))
+        .arg(port_option("peers", "7001").help("First port for server-to-server and `kv` traffic"))
+        .arg(port_option("etcd", "2379").help("First port for etcd clients"))
         .arg(
-            make_option("data", "DIR", "kv-data", "Data directory for the servers")
-                .value_parser(value_parser!(PathBuf)),
-        )
-        .arg(
-            make_option(
-                "servers",
-                "COUNT",
-                "3",
-                "Number of servers: 3 servers tolerate one failure, 5 tolerate two",
-            )
-            .value_parser(value_parser!(u8).range(1..=9)),
-        )
-        .arg(
-            make_option("http", "PORT", "8080", "First HTTP port")
-                .value_parser(value_parser!(u16).range(1..)),
-        )
-        .arg(
-            make_option(
-                "peers",
-                "PORT",
-                "7001",
-                "First port for server-to-server and `kv` traffic",
-            )
-            .value_parser(value_parser!(u16).range(1..)),
-        )
-        .arg(
-            make_option("etcd", "PORT", "2379", "First port for etcd clients")
-                .value_parser(value_parser!(u16).range(1..)),
-        )
-        .arg(
-            Arg::new("trace")
-                .long("trace")
-                .action(ArgAction::SetTrue)
+            flag("trace")
                 .help("Have each server write a trace for `cargo tracecheck` next to its data"),
         )
-        .arg(
-            Arg::new("service")
-                .long("service")
-                .value_name("SERVICE")
-                .value_parser(value_parser!(kv_node::Service))
-                .help(
-                    "Service for a new cluster: `store`, or `lab` for your code from labs 1 and 3 \
-                     [default: store]",
-                ),
-        )
-        .arg(Arg::new("more").last(true).num_args(0..).value_name("SETTINGS").help(
-            "Options to pass to `kvserver run` for every server, for example -- --raft-heartbeat \
-             100ms",
-        ))
+        .arg(service)
+        .arg(more)
+}
+
+fn run_command() -> Command {
+    with_settings(Command::new("run"))
+        .about("Run one server of a cluster")
+        .arg(flag("until-stdin-closes").hide(true))
+}
+
+fn check_command() -> Command {
+    with_settings(Command::new("check"))
+        .about("Check the settings and show where each value was set")
+}
+
+fn recover_command() -> Command {
+    let about = "Create a new cluster from this server's data after a majority of the servers have \
+                 been permanently lost";
+    let yes = flag("yes").help(
+        "Perform the recovery. Without this flag, the command only explains what would happen",
+    );
+    with_settings(Command::new("recover")).about(about).arg(yes)
+}
+
+fn adopt_command() -> Command {
+    with_settings(Command::new("adopt")).about(
+        "Use a copied data directory in place of the original, which is lost and must never be \
+         started again",
+    )
+}
+
+fn restore_command() -> Command {
+    let about = "Create a new cluster in this server's empty data directory, from a `kv backup` \
+                 file or an etcd snapshot";
+    let backup = required_path("backup", "BACKUP").help("The file; `-` is standard input");
+    let bump_revision = flag("bump-revision").help(
+        "Skip the revisions that may have been used after an etcd snapshot was taken, so that \
+         clients notice the lost writes. Always done for a `kv backup` file",
+    );
+    with_settings(Command::new("restore")).about(about).arg(backup).arg(bump_revision)
+}
+
+fn completion_command() -> Command {
+    Command::new("completion")
+        .about("Print a completion script for your shell")
+        .arg(Arg::new("shell").required(true).value_parser(value_parser!(Shell)).help("The shell"))
+}
+
+fn man_command() -> Command {
+    Command::new("man")
+        .about("Write a manual page for each command to a directory")
+        .arg(required_path("folder", "DIR").help("The directory"))
+}
+
+fn health_command() -> Command {
+    let about = "Check whether the server on this machine is alive. Exits with status 0 if it is, \
+                 and 1 otherwise";
+    let ready = flag("ready").help("Also check whether it is ready for requests");
+    with_settings(Command::new("health")).about(about).arg(ready)
+}
+
+/// Adds `--config`, and an option for each setting.
+fn with_settings(command: Command) -> Command {
+    let file = Arg::new("config")
+        .long("config")
+        .value_name("FILE")
+        .value_parser(value_parser!(PathBuf))
+        .help(format!("YAML settings file; can also be set with {CONFIG_VARIABLE}"));
+    command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
+}
+
+fn flag(name: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue)
+}
+
+fn required_path(name: &'static str, value_name: &'static str) -> Arg {
+    Arg::new(name).value_name(value_name).required(true).value_parser(value_parser!(PathBuf))
+}
+
+fn option_with_default(name: &'static str, value_name: &'static str, default: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name(value_name).default_value(default)
+}
+
+fn port_option(name: &'static str, default: &'static str) -> Arg {
+    option_with_default(name, "PORT", default).value_parser(value_parser!(u16).range(1..))
 }
 
 /// Returns the command-line option for a setting.

@@ -37,6 +37,7 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let staging_dir = folder.with_extension("part");
     // This comes first, so that an unusable directory does not use up the token.
     create_private_folder(&staging_dir).map_err(to_failure)?;
+
     let mut id = settings.text("id").to_owned();
     let mut name = settings.text("cluster.name").to_owned();
     let mut address = settings.text("cluster.address").to_owned();
@@ -55,35 +56,52 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     } else {
         certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
     }
+
     let id =
         values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
-    // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a
-    // new cluster.
-    let quote = |text: &str| serde_json::Value::from(text).to_string();
+    // Without `join`, a restart before the first contact would found a new cluster.
     let cluster =
         [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
-    let cluster = cluster.iter().filter(|(_, value)| !value.is_empty());
-    let cluster: String =
-        cluster.map(|(name, value)| format!("  {name}: {}\n", quote(value))).collect();
-    write_new(&staging_dir.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false)
+    write_new(&staging_dir.join(IDENTITY_FILE), &identity_yaml(&id, &cluster), false)
         .map_err(to_failure)?;
-    let sync = |folder: &Path| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
-    let data_dir = folder.parent().unwrap_or(&folder);
-    sync(&staging_dir)
-        .and_then(|()| fs::rename(&staging_dir, &folder))
-        .and_then(|()| sync(data_dir))
-        .map_err(to_failure)
+
+    move_into_place(&staging_dir, &folder).map_err(to_failure)
+}
+
+/// Returns the text of the identity file. Omits the `cluster` settings that are empty.
+fn identity_yaml(id: &str, cluster: &[(&str, &str)]) -> String {
+    let mut yaml = format!("id: {id}\ncluster:\n");
+    for &(name, value) in cluster {
+        if !value.is_empty() {
+            // JSON strings are valid YAML.
+            yaml += &format!("  {name}: {}\n", serde_json::Value::from(value));
+        }
+    }
+    yaml
+}
+
+/// Renames a complete directory, so that a crash leaves all of it or nothing.
+fn move_into_place(staging_dir: &Path, folder: &Path) -> io::Result<()> {
+    sync_folder(staging_dir)?;
+    fs::rename(staging_dir, folder)?;
+    sync_folder(folder.parent().unwrap_or(folder))
+}
+
+fn sync_folder(folder: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
 fn create_private_folder(folder: &Path) -> io::Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
-    folder.parent().map_or(Ok(()), private::create_dir_all)?;
+    if let Some(parent) = folder.parent() {
+        private::create_dir_all(parent)?;
+    }
     private::create_dir_all(folder)
 }
 
-/// Presents the token to each server in turn until one accepts it.
+/// Joins a cluster with a token. Also returns the address of this machine that was used.
 fn enroll(
     token: &JoinToken,
     id: Option<Server>,
@@ -92,34 +110,59 @@ fn enroll(
     let mut attempt_id = [0; 16];
     getrandom::fill(&mut attempt_id)
         .map_err(|error| Failure::failed(format!("cannot generate random numbers: {error}")))?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime
-        .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?
-        .block_on(async {
-            let deadline = Instant::now() + ENROLLMENT_TIMEOUT;
-            loop {
-                let mut reasons = Vec::new();
-                let mut is_final = true;
-                for server in servers {
-                    let result =
-                        timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt_id, id)).await;
-                    match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-                        Ok(result) => return Ok(result),
-                        Err(error) => {
-                            is_final &= error.kind() == ErrorKind::PermissionDenied;
-                            reasons.push(format!("cannot join through {server}: {error}"));
-                        }
-                    }
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
+    runtime.block_on(present_token(token, attempt_id, id, servers))
+}
+
+/// Presents the token to each server in turn until one accepts it.
+async fn present_token(
+    token: &JoinToken,
+    attempt_id: [u8; 16],
+    id: Option<Server>,
+    servers: &[String],
+) -> Result<(Enrollment, IpAddr), Failure> {
+    let deadline = Instant::now() + ENROLLMENT_TIMEOUT;
+    loop {
+        let mut reasons = Vec::new();
+        let mut all_refused = true;
+        for server in servers {
+            let result = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt_id, id)).await;
+            match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                Ok(result) => return Ok(result),
+                Err(error) => {
+                    all_refused &= error.kind() == ErrorKind::PermissionDenied;
+                    reasons.push(format!("cannot join through {server}: {error}"));
                 }
-                if is_final {
-                    return Err(Failure::usage_errors(reasons));
-                }
-                if Instant::now() >= deadline {
-                    return Err(Failure { exit_code: 1, messages: reasons });
-                }
-                sleep(RETRY_DELAY).await;
             }
-        })
+        }
+
+        if all_refused {
+            return Err(Failure::usage_errors(reasons));
+        }
+        if Instant::now() >= deadline {
+            return Err(Failure { exit_code: 1, messages: reasons });
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Returns the host names and addresses at which clients may reach this server.
+fn certificate_hosts(settings: &Settings) -> Vec<String> {
+    let mut hosts = values::split_list(settings.text("api.hosts"));
+    hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));
+    for name in ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"] {
+        let Some((host, _port)) = settings.text(name).rsplit_once(':') else { continue };
+        let host = host.trim_matches(['[', ']']);
+        if !matches!(host, "0.0.0.0" | "::") {
+            hosts.push(host.to_owned());
+        }
+    }
+    hosts.sort();
+    hosts.dedup();
+    hosts
 }
 
 /// The certificates that a server issues to itself.
@@ -144,19 +187,8 @@ impl Certificates {
                 authority_key: settings.path("security.authority-key")?,
             }));
         }
-        let names = ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"];
-        let hosts = names.iter().filter_map(|name| {
-            Some(settings.text(name).rsplit_once(':')?.0.trim_matches(['[', ']']))
-        });
-        let hosts = hosts
-            .filter(|host| !["0.0.0.0", "::"].contains(host))
-            .chain(["localhost", "127.0.0.1"]);
-        let mut hosts: Vec<String> = hosts
-            .map(str::to_owned)
-            .chain(values::split_list(settings.text("api.hosts")))
-            .collect();
-        hosts.sort();
-        hosts.dedup();
+
+        let hosts = certificate_hosts(settings);
         let server = Holder { name: settings.text("id").to_owned(), server: true, hosts };
         let root = Holder { name: "root".to_owned(), server: false, hosts: Vec::new() };
         Some(Certificates::Managed { folder: settings.identity_folder(), holders: [server, root] })
@@ -189,21 +221,22 @@ impl Certificates {
         if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {
             return Err(to_failure(error));
         }
-        let renew = move || {
-            let mut had_failed = false;
-            loop {
-                thread::sleep(RENEWAL_INTERVAL);
-                let result = self.update();
-                if let (Err(error), false) = (&result, had_failed) {
-                    tracing::warn!("cannot renew the certificates: {error}. Retrying every minute");
-                }
-                had_failed = result.is_err();
-            }
-        };
         thread::Builder::new()
             .name("certificates".to_owned())
-            .spawn(renew)
+            .spawn(move || self.renew_forever())
             .map(drop)
             .map_err(to_failure)
+    }
+
+    fn renew_forever(&self) {
+        let mut had_failed = false;
+        loop {
+            thread::sleep(RENEWAL_INTERVAL);
+            let result = self.update();
+            if !had_failed && let Err(error) = &result {
+                tracing::warn!("cannot renew the certificates: {error}. Retrying every minute");
+            }
+            had_failed = result.is_err();
+        }
     }
 }

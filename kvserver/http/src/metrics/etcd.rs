@@ -212,6 +212,7 @@ impl EtcdMetrics {
         for (name, help, counter) in counters {
             registry.register(name, help, counter.clone());
         }
+
         let families = [
             ("grpc_server_started", "Calls started", &self.calls_started),
             ("grpc_server_handled", "Calls completed", &self.calls_handled),
@@ -230,6 +231,7 @@ impl EtcdMetrics {
         for (name, help, family) in families {
             registry.register(name, help, family.clone());
         }
+
         let help = "Round-trip time from the leader to another server";
         registry.register(
             "etcd_network_peer_round_trip_time_seconds",

@@ -27,6 +27,10 @@ const CERTIFICATE_WARNING_DAYS: u64 = 14;
 /// A day in seconds.
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 
+fn check(name: &str, problem: Option<String>) -> Check {
+    Check { name: name.to_owned(), problem, harmless: false }
+}
+
 /// Describes the server's condition.
 pub(crate) struct Health {
     pub(crate) router: Rc<Router>,
@@ -96,11 +100,6 @@ impl Health {
     }
 
     pub(crate) fn checks(&self) -> Vec<Check> {
-        let check = |name: &str, problem: Option<String>| Check {
-            name: name.to_owned(),
-            problem,
-            harmless: false,
-        };
         let engine = &self.router.engine;
         let memory_problem = engine.capacity.memory_problem(engine.data_bytes());
         let mut checks = vec![
@@ -245,9 +244,13 @@ impl Health {
             return Some("this server has not caught up since it started".to_owned());
         }
         let lag = engine.meter.caught_up_at.get().unwrap_or(self.started_at).elapsed();
-        (lag > MAX_LAG_TIME).then(|| {
-            format!("this server has been lagging behind the commit index for {} s", lag.as_secs())
-        })
+        if lag <= MAX_LAG_TIME {
+            return None;
+        }
+        Some(format!(
+            "this server has been lagging behind the commit index for {} s",
+            lag.as_secs()
+        ))
     }
 
     /// Warns before a certificate expires, because other servers then refuse new connections.
@@ -261,12 +264,13 @@ impl Health {
 
         let remaining =
             expires_at.duration_since(UNIX_EPOCH + labrpc::system::unix_time()).unwrap_or_default();
+        let days = remaining.as_secs() / SECONDS_PER_DAY;
         let problem = if remaining.is_zero() {
             Some(format!("{subject} has expired, so no new connections are possible; replace it"))
+        } else if days < CERTIFICATE_WARNING_DAYS {
+            Some(format!("{subject} expires in {days} days; replace it before then"))
         } else {
-            let days = remaining.as_secs() / SECONDS_PER_DAY;
-            (days < CERTIFICATE_WARNING_DAYS)
-                .then(|| format!("{subject} expires in {days} days; replace it before then"))
+            None
         };
         Some(Check { name: "certificate".to_owned(), problem, harmless: !remaining.is_zero() })
     }

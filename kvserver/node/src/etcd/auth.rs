@@ -27,62 +27,62 @@ impl ServerContext {
         mut requests: impl RequestStream,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let header = || self.current_header();
         match method {
             "Authenticate" => {
                 unary(requests, responses, async |login| self.authenticate(login).await).await
             }
-            "AuthStatus" => {
-                let (revision, enabled) = self.read_auth(Requirement::Root, Auth::version).await?;
-                responses
-                    .send(AuthStatusResponse { header: header(), enabled, authRevision: revision })
-                    .await
-            }
-            "UserList" => {
-                let users = self
-                    .read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect())
-                    .await?;
-                responses.send(AuthUsersResponse { header: header(), users }).await
-            }
-            "RoleList" => {
-                let roles = self
-                    .read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect())
-                    .await?;
-                responses.send(AuthRolesResponse { header: header(), roles }).await
-            }
+            "AuthStatus" => responses.send(self.auth_status().await?).await,
+            "UserList" => responses.send(self.list_users().await?).await,
+            "RoleList" => responses.send(self.list_roles().await?).await,
             "UserGet" => {
                 let AuthNameRequest { name } = requests.single_message().await?;
-                let user = self
-                    .read_auth(Requirement::RootOrUser(&name), |auth| {
-                        auth.users.get(&name).cloned()
-                    })
-                    .await?;
-                let roles = user.ok_or(AuthError::UserNotFound)?.roles.into_iter().collect();
-                responses.send(AuthRolesResponse { header: header(), roles }).await
+                responses.send(self.get_user(&name).await?).await
             }
             "RoleGet" => {
                 let AuthRoleRequest { role } = requests.single_message().await?;
-                let permissions = self
-                    .read_auth(Requirement::RootOrRole(&role), |auth| {
-                        auth.roles.get(&role).cloned()
-                    })
-                    .await?;
-                let perm = permissions
-                    .ok_or(AuthError::RoleNotFound)?
-                    .iter()
-                    .map(permission_message)
-                    .collect();
-                responses.send(AuthRoleGetResponse { header: header(), perm }).await
+                responses.send(self.get_role(&role).await?).await
             }
+            // All other methods change users or roles.
             _ => {
                 self.authorize(Requirement::Root).await?;
                 let request = read_change(method, requests).await?;
                 let write =
                     pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
                 run_cancellable(responses, write).await?;
-                responses.send(Header { header: header() }).await
+                responses.send(Header { header: self.current_header() }).await
             }
         }
+    }
+
+    async fn auth_status(&self) -> Result<AuthStatusResponse, Status> {
+        let (revision, enabled) = self.read_auth(Requirement::Root, Auth::version).await?;
+        Ok(AuthStatusResponse { header: self.current_header(), enabled, authRevision: revision })
+    }
+
+    async fn list_users(&self) -> Result<AuthUsersResponse, Status> {
+        let users =
+            self.read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect()).await?;
+        Ok(AuthUsersResponse { header: self.current_header(), users })
+    }
+
+    async fn list_roles(&self) -> Result<AuthRolesResponse, Status> {
+        let roles =
+            self.read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect()).await?;
+        Ok(AuthRolesResponse { header: self.current_header(), roles })
+    }
+
+    async fn get_user(&self, name: &str) -> Result<AuthRolesResponse, Status> {
+        let requirement = Requirement::RootOrUser(name);
+        let user = self.read_auth(requirement, |auth| auth.users.get(name).cloned()).await?;
+        let roles = user.ok_or(AuthError::UserNotFound)?.roles.into_iter().collect();
+        Ok(AuthRolesResponse { header: self.current_header(), roles })
+    }
+
+    async fn get_role(&self, name: &str) -> Result<AuthRoleGetResponse, Status> {
+        let requirement = Requirement::RootOrRole(name);
+        let role = self.read_auth(requirement, |auth| auth.roles.get(name).cloned()).await?;
+        let perm = role.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
+        Ok(AuthRoleGetResponse { header: self.current_header(), perm })
     }
 
     async fn read_auth<T>(

@@ -124,41 +124,54 @@ impl Outline {
     fn new(is_json: bool, done: Done, header: Option<ResponseHeader>) -> Outline {
         let mut outline = Outline::default();
         let tail = &mut outline.tail;
-        let (field, [before, after], pairs) = match done {
+        match done {
             Done::Read(ReadResult { pairs, more, count }) => {
                 let count = count as i64;
                 open(is_json, &RangeResponse { header, kvs: Vec::new(), more, count }, tail);
-                (2, [r#","kvs":["#, "]"], pairs)
+                outline.add_pairs(is_json, 2, [r#","kvs":["#, "]"], pairs);
             }
             Done::Put(old) => {
                 open(is_json, &PutResponse { header, prev_kv: None }, tail);
-                (2, [r#","prev_kv":"#, ""], old.into_iter().collect())
+                outline.add_pairs(is_json, 2, [r#","prev_kv":"#, ""], old.into_iter().collect());
             }
             Done::Delete(count, old) => {
                 let deleted = count as i64;
                 open(is_json, &DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() }, tail);
-                (3, [r#","prev_kvs":["#, "]"], old)
+                outline.add_pairs(is_json, 3, [r#","prev_kvs":["#, "]"], old);
             }
             Done::Txn(succeeded, answers) => {
                 open(is_json, &TxnResponse { header, succeeded, responses: Vec::new() }, tail);
                 outline.add_answers(is_json, answers);
-                Default::default()
             }
             Done::Settled => unreachable!("only operations have pairs"),
-        };
-        if !pairs.is_empty() {
-            outline.add_json(is_json, &[before]);
-            let lengths = pairs.iter().map(|pair| field_length(pair_length(pair)));
-            outline.lists_length = outline.tail.len() + lengths.sum::<usize>();
-            outline.lists.push((take(&mut outline.tail), field, pairs));
-            outline.add_json(is_json, &[after]);
         }
         outline.add_json(is_json, &["}"]);
         outline
     }
 
+    /// Adds the only list of an answer that is not a transaction. In protobuf, it has the number
+    /// `field`; in JSON, it is between `before` and `after`.
+    fn add_pairs(
+        &mut self,
+        is_json: bool,
+        field: u8,
+        [before, after]: [&str; 2],
+        pairs: Vec<Pair>,
+    ) {
+        if pairs.is_empty() {
+            return;
+        }
+        self.add_json(is_json, &[before]);
+        let lengths = pairs.iter().map(|pair| field_length(pair_length(pair)));
+        self.lists_length = self.tail.len() + lengths.sum::<usize>();
+        self.lists.push((take(&mut self.tail), field, pairs));
+        self.add_json(is_json, &[after]);
+    }
+
     fn add_json(&mut self, is_json: bool, texts: &[&str]) {
-        self.tail.extend(texts.iter().filter(|_| is_json).flat_map(|text| text.bytes()));
+        if is_json {
+            self.tail.extend(texts.iter().flat_map(|text| text.bytes()));
+        }
     }
 
     fn add_answers(&mut self, is_json: bool, answers: Vec<Answer>) {
@@ -173,12 +186,15 @@ impl Outline {
             };
             let header = ResponseHeader { revision, ..ResponseHeader::default() };
             let mut inner = Outline::new(is_json, done, Some(header));
+
             let separator = if number == 1 { r#","responses":["# } else { "," };
             self.add_json(is_json, &[separator, r#"{"response_"#, name, r#"":"#]);
             if !is_json {
                 start_field(3, field_length(inner.length()), &mut self.tail);
                 start_field(field, inner.length(), &mut self.tail);
             }
+
+            // What has been encoded so far comes before the first of the inner lists.
             if let Some((before, ..)) = inner.lists.first_mut() {
                 self.lists_length += self.tail.len() + inner.lists_length;
                 before.splice(..0, take(&mut self.tail));

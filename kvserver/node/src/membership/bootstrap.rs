@@ -30,8 +30,10 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The intervals between rounds of requests: initially, and after `FAST_ROUNDS` rounds.
-const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
+/// The interval between the first `FAST_ROUNDS` rounds of requests.
+const FAST_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between later rounds.
+const SLOW_INTERVAL: Duration = Duration::from_millis(500);
 const FAST_ROUNDS: u32 = 40;
 /// The number of rounds after which the reason for waiting is logged.
 const ROUNDS_BEFORE_LOG: u32 = 10;
@@ -141,17 +143,15 @@ impl NewServer<'_> {
             return NextStep::Follow;
         }
 
-        let unresponsive_peers = responses
-            .iter()
-            .filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
-        let unresponsive_peers: Vec<_> = unresponsive_peers
-            .filter(|(server, _)| !self.excluded_servers.contains(server))
-            .collect();
-        if !unresponsive_peers.is_empty() {
-            let reasons: Vec<String> = unresponsive_peers
-                .iter()
-                .map(|(server, reason)| format!("{server}: {reason}"))
-                .collect();
+        let mut reasons = Vec::new();
+        for (server, response) in responses {
+            if let Err(reason) = response
+                && !self.excluded_servers.contains(server)
+            {
+                reasons.push(format!("{server}: {reason}"));
+            }
+        }
+        if !reasons.is_empty() {
             return NextStep::Wait(format!(
                 "a new cluster is only created once all of its servers have responded, because a \
                  missing server may hold data. Missing: {}",
@@ -258,7 +258,7 @@ impl Bootstrap {
             }
 
             rounds += 1;
-            let delay = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
+            let delay = if rounds > FAST_ROUNDS { SLOW_INTERVAL } else { FAST_INTERVAL };
             // Woken early when an operator excludes missing servers, or when a cluster member
             // connects.
             let _ = timeout(delay, address_book.recheck.notified()).await;
@@ -305,19 +305,16 @@ impl Bootstrap {
                 let response = timeout(RESPONSE_TIMEOUT, peer.cluster_info()).await;
                 (server, response.unwrap_or(Err(QueryError::TimedOut)))
             });
-        let responses = join_all(requests).await;
 
-        let services = responses
-            .iter()
-            .filter_map(|(server, response)| Some((*server, response.as_ref().ok()?.1)));
-        let services = services.collect();
-        (
-            responses
-                .into_iter()
-                .map(|(server, response)| (server, response.map(|(view, _)| view)))
-                .collect(),
-            services,
-        )
+        let mut responses = Responses::new();
+        let mut services = Services::new();
+        for (server, response) in join_all(requests).await {
+            if let Ok((_, service)) = &response {
+                services.insert(server, *service);
+            }
+            responses.insert(server, response.map(|(view, _)| view));
+        }
+        (responses, services)
     }
 }
 

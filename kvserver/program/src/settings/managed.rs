@@ -3,6 +3,7 @@
 
 use super::{Origin, Settings, file};
 use kv_cluster::join::JoinToken;
+use kv_cluster::parse_server_id;
 use std::path::{Path, PathBuf};
 
 /// The settings that were fixed when the identity was created.
@@ -42,38 +43,12 @@ impl Settings {
         let explicit_setting = DERIVED_SETTINGS.into_iter().find(|name| self.is_set(name));
         let path = folder.join(IDENTITY_FILE);
         if explicit_setting.is_none() && path.exists() {
-            for (setting, line, text) in file::load(&path)? {
-                if !self.is_set(setting.name) {
-                    self.values.insert(setting.name, (text, Origin::File(path.clone(), line)));
-                } else if setting.name == "id" {
-                    let is_same = kv_cluster::parse_server_id(self.text("id"))
-                        == kv_cluster::parse_server_id(&text);
-                    if !is_same {
-                        let origin = self.origin("id");
-                        let path = path.display();
-                        return Err(vec![format!(
-                            "{origin}: this server is {text}, as {path} records. Remove the ID"
-                        )]);
-                    }
-                    self.values.insert("id", (text, Origin::File(path.clone(), line)));
-                }
-            }
-            let id = self.text("id");
-            let files = [
-                "ca.pem".to_owned(),
-                "ca-key.pem".to_owned(),
-                format!("{id}.pem"),
-                format!("{id}-key.pem"),
-            ];
-            for (name, file) in DERIVED_SETTINGS[1..].iter().zip(files) {
-                let text = folder.join(file).to_string_lossy().into_owned();
-                self.values.insert(name, (text, Origin::File(path.clone(), 1)));
-            }
-            self.has_identity = true;
+            self.load_identity(&folder, &path)?;
         }
         if let Some(reason) = self.conflict(explicit_setting) {
             return Err(vec![reason]);
         }
+
         if !self.is_set("cluster.nodes")
             && (self.is_set("cluster.address") || self.has_identity() || self.needs_identity())
         {
@@ -84,6 +59,40 @@ impl Settings {
             );
             self.values.insert("cluster.nodes", (node, self.origin("cluster.address").clone()));
         }
+        Ok(())
+    }
+
+    /// Takes defaults from the identity file at `path`, and the certificates from `folder`.
+    fn load_identity(&mut self, folder: &Path, path: &Path) -> Result<(), Vec<String>> {
+        for (setting, line, text) in file::load(path)? {
+            if self.is_set(setting.name) {
+                // Explicit settings take precedence, but the ID cannot change.
+                if setting.name != "id" {
+                    continue;
+                }
+                if parse_server_id(self.text("id")) != parse_server_id(&text) {
+                    let origin = self.origin("id");
+                    let path = path.display();
+                    return Err(vec![format!(
+                        "{origin}: this server is {text}, as {path} records. Remove the ID"
+                    )]);
+                }
+            }
+            self.values.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
+        }
+
+        let id = self.text("id");
+        let files = [
+            ("security.authority", "ca.pem".to_owned()),
+            ("security.authority-key", "ca-key.pem".to_owned()),
+            ("security.certificate", format!("{id}.pem")),
+            ("security.key", format!("{id}-key.pem")),
+        ];
+        for (name, file) in files {
+            let text = folder.join(file).to_string_lossy().into_owned();
+            self.values.insert(name, (text, Origin::File(path.to_owned(), 1)));
+        }
+        self.has_identity = true;
         Ok(())
     }
 

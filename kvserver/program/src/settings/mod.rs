@@ -71,15 +71,17 @@ impl Settings {
                 settings.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
             }
         }
+
         let mut errors = Vec::new();
         for setting in &SETTINGS {
-            let flag = setting.flag();
             let variable = setting.variable();
-            let value = option(setting).map(|text| (text, Origin::Option(flag)));
-            let value = value.or_else(|| {
-                Some((environment.get(&variable)?.clone(), Origin::Environment(variable)))
-            });
-            let Some((text, origin)) = value else { continue };
+            let (text, origin) = if let Some(text) = option(setting) {
+                (text, Origin::Option(setting.flag()))
+            } else if let Some(text) = environment.get(&variable) {
+                (text.clone(), Origin::Environment(variable))
+            } else {
+                continue;
+            };
             match values::validate(setting, &text) {
                 Ok(text) => {
                     settings.insert(setting.name, (text, origin));
@@ -90,8 +92,10 @@ impl Settings {
         if !errors.is_empty() {
             return Err(errors);
         }
+
         let mut settings = Settings { values: settings, has_identity: false };
-        settings.complete().map(|()| settings)
+        settings.complete()?;
+        Ok(settings)
     }
 
     /// Returns the text of a setting; empty if it has no value.

@@ -211,36 +211,29 @@ impl Settings {
 
     /// Returns the ID of this server.
     fn me(&self, nodes: &BTreeMap<Server, NodeEntry>) -> anyhow::Result<Server> {
-        let describe = |(server, node): (&Server, &NodeEntry)| {
-            if values::has_zero_based_names(nodes) {
-                format!("{} ({server})", node.name)
-            } else {
-                server.to_string()
-            }
-        };
-        let all_servers = || nodes.iter().map(describe).collect::<Vec<_>>().join(", ");
         let id = self.text("id");
-        match values::find(id, nodes) {
-            Some(me) if nodes.contains_key(&me) => Ok(me),
-            _ if id.is_empty() && nodes.len() == 1 => {
-                Ok(*nodes.keys().next().expect("there is exactly one server"))
-            }
-            _ if id.is_empty() => bail!(
-                "set this server's ID with --id or KVSERVER_ID. Servers in the cluster: {}",
-                all_servers()
-            ),
-            _ if !self.text("cluster.join").is_empty() => bail!(
+        if let Some(me) = values::find(id, nodes)
+            && nodes.contains_key(&me)
+        {
+            return Ok(me);
+        }
+        if id.is_empty() && nodes.len() == 1 {
+            return Ok(*nodes.keys().next().expect("there is exactly one server"));
+        }
+
+        let servers = values::describe_nodes(nodes);
+        if id.is_empty() {
+            bail!(
+                "set this server's ID with --id or KVSERVER_ID. Servers in the cluster: {servers}"
+            );
+        }
+        if !self.text("cluster.join").is_empty() {
+            bail!(
                 "the address of {id} is missing. Set it with --cluster-nodes {id}=HOST:PORT or \
                  under `cluster.nodes` in the settings file"
-            ),
-            _ => {
-                bail!(
-                    "{}: unknown server {id}; servers in the cluster: {}",
-                    self.origin("id"),
-                    all_servers()
-                )
-            }
+            );
         }
+        bail!("{}: unknown server {id}; servers in the cluster: {servers}", self.origin("id"))
     }
 
     /// Returns the TLS files. Either all or none of them must be set.

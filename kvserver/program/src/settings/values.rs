@@ -36,12 +36,8 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Id => trailing_number(text).is_some(),
         Kind::Nodes => parse_nodes(text).map(|_| true).context(setting.name)?,
         Kind::Address => is_address(text),
-        Kind::Addresses => {
-            !split_list(text).is_empty() && split_list(text).iter().all(|item| is_address(item))
-        }
-        Kind::Hosts => {
-            !split_list(text).is_empty() && split_list(text).iter().all(|item| is_host(item))
-        }
+        Kind::Addresses => is_list_of(text, is_address),
+        Kind::Hosts => is_list_of(text, is_host),
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
         Kind::SizeOrOff if text == "off" => true,
@@ -54,6 +50,7 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
     if is_valid {
         return Ok(text.to_owned());
     }
+
     let problem = if text.is_empty() {
         "has no value".to_owned()
     } else {
@@ -87,12 +84,12 @@ pub(crate) fn expand_path(text: &str) -> Result<String> {
 
 /// Returns the number at the end of a server name.
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
-    let is_allowed =
-        |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
-    let digit_count =
-        name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
-    (name.len() < 64 && name.chars().all(is_allowed))
-        .then(|| name[name.len() - digit_count..].parse().ok())?
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    if name.len() >= 64 || !is_plain {
+        return None;
+    }
+    let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
+    name[prefix.len()..].parse().ok()
 }
 
 /// Returns whether names are zero-based, like StatefulSet pods. If so, `kv-0` is s1.
@@ -116,6 +113,16 @@ pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Se
 /// Returns whether the names in this list are zero-based.
 pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool {
     are_zero_based(nodes.values().map(|node| &*node.name))
+}
+
+/// Lists the servers for a message. A zero-based name is followed by its ID, which differs.
+pub(crate) fn describe_nodes(nodes: &BTreeMap<Server, NodeEntry>) -> String {
+    let names: Vec<String> = if has_zero_based_names(nodes) {
+        nodes.iter().map(|(server, node)| format!("{} ({server})", node.name)).collect()
+    } else {
+        nodes.keys().map(Server::to_string).collect()
+    };
+    names.join(", ")
 }
 
 /// Returns the server to remove. A new server's list does not have to include it, and might not
@@ -147,30 +154,8 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
     let is_zero_based =
         are_zero_based(entries.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
     for node in &entries {
-        let expected = || {
-            format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected())
-        };
-        let (name, addresses) = node.split_once('=').with_context(expected)?;
-        let name = name.trim();
-        let server = server_from_name(name, is_zero_based).with_context(|| {
-            format!("invalid ID `{}`; expected {}", name.escape_debug(), Kind::Id.expected())
-        })?;
-        let (address, http) = addresses
-            .split_once('/')
-            .map_or((addresses, None), |(address, http)| (address, Some(http)));
-        for address in [address].into_iter().chain(http) {
-            let expected = Kind::Address.expected();
-            ensure!(
-                is_address(address.trim()),
-                "invalid address `{}` for {name}; expected {expected}",
-                address.escape_debug()
-            );
-        }
-        let entry = NodeEntry {
-            name: name.to_owned(),
-            address: address.trim().to_owned(),
-            http: http.map(|http| http.trim().to_owned()),
-        };
+        let (server, entry) = parse_entry(node, is_zero_based)?;
+        let name = entry.name.clone();
         if let Some(other) = nodes.values().find(|other| other.address == entry.address) {
             bail!("{} and {name} have the same address, {}", other.name, entry.address);
         }
@@ -183,9 +168,43 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
     Ok(nodes)
 }
 
+/// Parses one server of such a list.
+fn parse_entry(text: &str, is_zero_based: bool) -> Result<(Server, NodeEntry)> {
+    let Some((name, addresses)) = text.split_once('=') else {
+        bail!("invalid server `{}`; expected {}", text.escape_debug(), Kind::Nodes.expected());
+    };
+    let name = name.trim();
+    let Some(server) = server_from_name(name, is_zero_based) else {
+        bail!("invalid ID `{}`; expected {}", name.escape_debug(), Kind::Id.expected());
+    };
+
+    let (address, http) = match addresses.split_once('/') {
+        Some((address, http)) => (parse_address(address, name)?, Some(parse_address(http, name)?)),
+        None => (parse_address(addresses, name)?, None),
+    };
+    Ok((server, NodeEntry { name: name.to_owned(), address, http }))
+}
+
+/// Parses an address of the server `name`.
+fn parse_address(text: &str, name: &str) -> Result<String> {
+    ensure!(
+        is_address(text.trim()),
+        "invalid address `{}` for {name}; expected {}",
+        text.escape_debug(),
+        Kind::Address.expected()
+    );
+    Ok(text.trim().to_owned())
+}
+
 /// Splits a comma-separated list.
 pub(crate) fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
+}
+
+/// Returns whether a comma-separated list is not empty, and all of its items are valid.
+fn is_list_of(text: &str, is_valid: fn(&str) -> bool) -> bool {
+    let items = split_list(text);
+    !items.is_empty() && items.iter().all(|item| is_valid(item))
 }
 
 /// Returns whether this is a valid host, optionally with a port.

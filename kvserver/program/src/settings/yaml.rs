@@ -89,40 +89,43 @@ impl<'a> Reader<'a> {
                 YamlValue::Null
             }
             Event::Scalar(text, ..) => YamlValue::Text(text.into_owned()),
-            Event::SequenceStart(..) => {
-                let mut list = Vec::new();
-                loop {
-                    match self.next()? {
-                        (Event::SequenceEnd, _) => break YamlValue::List(list),
-                        (event, span) => list.push(self.parse_node(event, span)?),
-                    }
-                }
-            }
-            Event::MappingStart(..) => {
-                let mut map: Vec<(usize, String, YamlNode)> = Vec::new();
-                loop {
-                    let (event, span) = self.next()?;
-                    if event == Event::MappingEnd {
-                        break YamlValue::Map(map);
-                    }
-                    let line_number = span.start.line();
-                    let YamlNode { value: YamlValue::Text(key), .. } =
-                        self.parse_node(event, span)?
-                    else {
-                        return Err((line_number, "expected a name".to_owned()));
-                    };
-                    if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {
-                        return Err((
-                            line_number,
-                            format!("duplicate {key}; first set on line {first_line}"),
-                        ));
-                    }
-                    let (event, span) = self.next()?;
-                    map.push((line_number, key, self.parse_node(event, span)?));
-                }
-            }
+            Event::SequenceStart(..) => self.parse_list()?,
+            Event::MappingStart(..) => self.parse_map()?,
             _ => return Err((line, "YAML aliases (*name) are not supported".to_owned())),
         };
         Ok(YamlNode { line, value })
+    }
+
+    /// Parses the items of a list, up to its end.
+    fn parse_list(&mut self) -> Result<YamlValue, LineError> {
+        let mut list = Vec::new();
+        loop {
+            match self.next()? {
+                (Event::SequenceEnd, _) => return Ok(YamlValue::List(list)),
+                (event, span) => list.push(self.parse_node(event, span)?),
+            }
+        }
+    }
+
+    /// Parses the keys and values of a map, up to its end.
+    fn parse_map(&mut self) -> Result<YamlValue, LineError> {
+        let mut map: Vec<(usize, String, YamlNode)> = Vec::new();
+        loop {
+            let (event, span) = self.next()?;
+            if event == Event::MappingEnd {
+                return Ok(YamlValue::Map(map));
+            }
+
+            let line = span.start.line();
+            let YamlValue::Text(key) = self.parse_node(event, span)?.value else {
+                return Err((line, "expected a name".to_owned()));
+            };
+            if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {
+                return Err((line, format!("duplicate {key}; first set on line {first_line}")));
+            }
+
+            let (event, span) = self.next()?;
+            map.push((line, key, self.parse_node(event, span)?));
+        }
     }
 }

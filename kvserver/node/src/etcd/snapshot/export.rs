@@ -10,7 +10,7 @@ use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use kv_store::auth::Auth;
-use kv_store::{Head, KeyHistory, Next, Requirement, Revision, Snapshot, Store, Version};
+use kv_store::{Head, KeyHistory, LeaseId, Next, Requirement, Revision, Snapshot, Store, Version};
 use labrpc::system::run_blocking;
 use prost::Message;
 use std::io;
@@ -81,8 +81,12 @@ fn position((_, version): &Change) -> (Revision, u32) {
 
 /// Returns the key and the value with which etcd stores a change.
 fn encode_change((key, version): &Change) -> (Vec<u8>, Vec<u8>) {
-    let make_tombstone = || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
-    let value = version.pair(key).map_or_else(make_tombstone, pair).encode_to_vec();
+    let message = match version.pair(key) {
+        Some(current) => pair(current),
+        // A tombstone has only the key.
+        None => KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() },
+    };
+    let value = message.encode_to_vec();
     (revision_key(version.modified, version.order, version.value.is_none()), value)
 }
 
@@ -134,29 +138,39 @@ impl History {
             }),
         };
 
-        let encode_lease = |(id, ttl): &(i64, i64)| {
-            (id.to_be_bytes().to_vec(), Lease { ID: *id, TTL: *ttl }.encode_to_vec())
-        };
-        let mut leases: Vec<_> = leases.iter().map(encode_lease).collect();
-        leases.sort_unstable();
-        let leases = leases.into_iter().collect();
-
-        // etcd has no gaps in its history, so it must compact everything up to the last one when it
-        // starts.
-        let gap_ends =
-            gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
-        let meta = [
-            ("finishedCompactRev", compacted),
-            ("scheduledCompactRev", gap_ends.fold(compacted, Revision::max)),
-        ]
-        .into_iter()
-        .filter(|(_, revision)| *revision > 0)
-        .map(|(name, revision)| (name.into(), revision_key(revision, 0, false)));
-
         let mut buckets = auth.as_ref().map(users::buckets).unwrap_or_default();
-        buckets.extend([("key", changes), ("lease", leases), ("meta", meta.collect())]);
+        buckets.extend([
+            ("key", changes),
+            ("lease", lease_bucket(&leases)),
+            ("meta", meta_bucket(compacted, &gaps)),
+        ]);
         Writer::new(buckets)
     }
+}
+
+fn lease_bucket(leases: &[(LeaseId, i64)]) -> Bucket {
+    let mut entries = Vec::new();
+    for &(id, ttl) in leases {
+        entries.push((id.to_be_bytes().to_vec(), Lease { ID: id, TTL: ttl }.encode_to_vec()));
+    }
+    entries.sort_unstable();
+    entries.into_iter().collect()
+}
+
+fn meta_bucket(compacted: Revision, gaps: &[(Revision, Revision)]) -> Bucket {
+    // etcd has no gaps in its history, so it must compact everything up to the last one when it
+    // starts.
+    let mut scheduled = compacted;
+    for &(last, first) in gaps {
+        if last + 1 < first {
+            scheduled = scheduled.max(first);
+        }
+    }
+    [("finishedCompactRev", compacted), ("scheduledCompactRev", scheduled)]
+        .into_iter()
+        .filter(|(_, revision)| *revision > 0)
+        .map(|(name, revision)| (name.into(), revision_key(revision, 0, false)))
+        .collect()
 }
 
 fn replaced_error() -> Status {
@@ -164,17 +178,19 @@ fn replaced_error() -> Status {
 }
 
 impl ServerContext {
+    /// Returns how many lists of all versions fit into the spare memory.
+    fn history_capacity(&self) -> Result<u64, Status> {
+        let engine = &self.session.node.router.engine;
+        let bytes = self.with_store(Store::version_count)? as u64 * VERSION_BYTES;
+        Ok(engine.capacity.spare_bytes(engine.total_bytes()) / bytes.max(1))
+    }
+
     /// Waits until there is memory to list all versions.
     async fn reserve_history(&self) -> Result<SemaphorePermit<'_>, Status> {
-        let engine = &self.session.node.router.engine;
-        let possible_count = || -> Result<u64, Status> {
-            let bytes = self.with_store(Store::version_count)? as u64 * VERSION_BYTES;
-            Ok(engine.capacity.spare_bytes(engine.total_bytes()) / bytes.max(1))
-        };
-
-        let count = if possible_count()? < MAX_SCANS as u64 { MAX_SCANS as u32 } else { 1 };
+        // If memory is scarce, take all permits, so that no other scan runs at the same time.
+        let count = if self.history_capacity()? < MAX_SCANS as u64 { MAX_SCANS as u32 } else { 1 };
         let permit = self.scans.acquire_many(count).await.expect("the semaphore is never closed");
-        if possible_count()? == 0 {
+        if self.history_capacity()? == 0 {
             return Err(Status::new(
                 Code::ResourceExhausted,
                 "cannot list the history: it has too many versions for this server's memory quota. \

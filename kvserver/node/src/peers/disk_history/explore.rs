@@ -253,9 +253,8 @@ impl World {
     }
 }
 
-/// Explores all sequences of `steps` events with at most `processes` copies of the disk, including
-/// the original.
-fn explore(processes: usize, steps: usize) {
+/// Returns a world with one member, which both observers have accepted.
+fn initial_world() -> World {
     let original = Process {
         phase: Phase::Member,
         is_paused: false,
@@ -270,24 +269,24 @@ fn explore(processes: usize, steps: usize) {
         acked_entries: Vec::new(),
         durable_count: 0,
     };
-    let initial_world = World {
-        processes: vec![original],
-        observers: [observer.clone(), observer],
-        write_count: 0,
-    };
+    World { processes: vec![original], observers: [observer.clone(), observer], write_count: 0 }
+}
+
+/// Explores all sequences of `steps` events with at most `processes` copies of the disk, including
+/// the original.
+fn explore(processes: usize, steps: usize) {
+    let initial_world = initial_world();
     let mut seen = HashSet::from([initial_world.clone()]);
     let mut frontier = vec![initial_world];
     let mut outcomes = BTreeSet::new();
     for _ in 0..steps {
         let next = frontier.iter().flat_map(|world| world.successors(processes));
         frontier = next.filter(|world| seen.insert(world.clone())).collect();
-        outcomes.extend(
-            frontier
-                .iter()
-                .flat_map(|world| &world.processes)
-                .map(|process| format!("{:?}", process.phase)),
-        );
+        for process in frontier.iter().flat_map(|world| &world.processes) {
+            outcomes.insert(format!("{:?}", process.phase));
+        }
     }
+
     assert_eq!(outcomes.len(), 5, "{outcomes:?}");
     assert!(seen.len() > 10_000, "{} worlds", seen.len());
 }
