@@ -5,7 +5,7 @@ use crate::api::{Api, StepError, cluster_key};
 use crate::certificates::provide_token;
 use crate::objects::{Objects, is_unused};
 use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY, SUBDOMAIN_KEY};
-use crate::plan::{Record, StartMode, Step, WaitReason};
+use crate::plan::{Record, StartMode, Step, Template, WaitReason};
 use crate::refusal::QUOTA_EXCEEDED;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
@@ -17,14 +17,6 @@ pub(crate) async fn execute_step(
     observation: &Observation,
     step: &Step,
 ) -> Result<(), StepError> {
-    let voters =
-        observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
-    let voters: Vec<Server> = voters.collect();
-    let template_for = |server: &Server| {
-        let recorded_template =
-            observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
-        recorded_template.cloned().unwrap_or_else(|| objects.template())
-    };
     keep_recorded_volumes(api, observation).await?;
     if let Step::CreatePod(server, _)
     | Step::Wait(WaitReason::Starting(server) | WaitReason::CatchingUp(server))
@@ -32,32 +24,37 @@ pub(crate) async fn execute_step(
     {
         provide_token_if_new(api, objects, observation, *server).await?;
     }
+
+    // An operator with an outdated record could undo what another one has done.
+    let needs_current_record = matches!(
+        step,
+        Step::CreateVolume(_) | Step::CreatePod(..) | Step::DeleteVolume(_) | Step::Join(..)
+    );
+    if needs_current_record && !is_record_unchanged(api, objects, observation).await? {
+        return Ok(());
+    }
+
     match step {
         Step::Write(record) => {
             check_new_templates(api, objects, observation, record).await?;
             write_record(api, objects, observation, record).await
         }
-        Step::CreateVolume(server) if is_record_unchanged(api, objects, observation).await? => {
-            api.create(&objects.volume(*server)).await
-        }
-        Step::CreatePod(server, start)
-            if is_record_unchanged(api, objects, observation).await? =>
-        {
-            api.create(&objects.server_pod(*server, *start, &voters, &template_for(server))).await
+        Step::CreateVolume(server) => api.create(&objects.volume(*server)).await,
+        Step::CreatePod(server, start) => {
+            let template = template_for(objects, observation, *server);
+            api.create(&objects.server_pod(*server, *start, &voters(observation), &template)).await
         }
         Step::DeletePod(server) => {
             observation.servers.request_stop_permit(*server).await?;
             delete_pod(api, observation, *server).await
         }
         Step::Interrupt(server) => delete_pod(api, observation, *server).await,
-        Step::DeleteVolume(server) if is_record_unchanged(api, objects, observation).await? => {
-            match observation.volumes.get(server) {
-                Some(volume) => api.delete(volume, true).await,
-                None => Ok(()),
-            }
-        }
+        Step::DeleteVolume(server) => match observation.volumes.get(server) {
+            Some(volume) => api.delete(volume, true).await,
+            None => Ok(()),
+        },
         Step::Transfer { to, .. } => Ok(observation.servers.transfer(*to).await?),
-        Step::Join(server, replaces) if is_record_unchanged(api, objects, observation).await? => {
+        Step::Join(server, replaces) => {
             Ok(observation.servers.join(*server, objects.address(*server), *replaces).await?)
         }
         Step::Remove(server) => Ok(observation.servers.leave(*server).await?),
@@ -66,20 +63,28 @@ pub(crate) async fn execute_step(
         Step::Backup => {
             api.create(&objects.backup_volume()).await?;
             let attempt = observation.backups.iter().position(Option::is_none).unwrap_or_default();
-            api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters)).await
+            api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters(observation))).await
         }
         Step::Recover(server) => {
             let last_id =
                 observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
-            api.create(&objects.recovery_pod(*server, last_id, &template_for(server))).await
+            let template = template_for(objects, observation, *server);
+            api.create(&objects.recovery_pod(*server, last_id, &template)).await
         }
-        Step::CreateVolume(_)
-        | Step::DeleteVolume(_)
-        | Step::CreatePod(..)
-        | Step::Join(..)
-        | Step::Wait(_)
-        | Step::Stop(_)
-        | Step::Done => Ok(()),
+        Step::Wait(_) | Step::Stop(_) | Step::Done => Ok(()),
+    }
+}
+
+fn voters(observation: &Observation) -> Vec<Server> {
+    observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied()).collect()
+}
+
+/// Returns the template that is recorded for a server, or else the current one.
+fn template_for(objects: &Objects<'_>, observation: &Observation, server: Server) -> Template {
+    let record = observation.observed.record.as_ref();
+    match record.and_then(|record| record.templates.get(&server)) {
+        Some(template) => template.clone(),
+        None => objects.template(),
     }
 }
 

@@ -1,9 +1,10 @@
 //! Describes the operator's steps to its users.
 
 use crate::observation::Observation;
-use crate::plan::{Problem, Record, Stage, Step, WaitReason};
+use crate::plan::{Newcomer, Problem, Record, Stage, Step, WaitReason};
 use crate::refusal::{StepRefusal, pod_problem};
 use crate::resource::{GROUP, RaftCluster};
+use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 
@@ -13,6 +14,10 @@ pub(crate) type StepMessage = (&'static str, String);
 /// Shown as the step if no change is in progress.
 pub(crate) const NO_STEP: &str = "-";
 
+/// What joint consensus means for users.
+const JOINT_MAJORITY: &str = "decisions need a majority of both the old and the new configuration \
+                              until the change is complete";
+
 fn format_servers(servers: &[Server]) -> String {
     servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
@@ -21,97 +26,69 @@ fn format_servers(servers: &[Server]) -> String {
 /// between two rounds, its phases are reported in order.
 pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<StepMessage> {
     let record = observation.observed.record.as_ref();
-    let newcomer = record.and_then(|record| record.newcomer);
-    let single_message = |name, text: String| vec![(name, text)];
-    let step_name = |server: &Server| {
-        if newcomer.is_some_and(|newcomer| newcomer.server == *server) {
-            "AddLearner"
-        } else {
-            NO_STEP
-        }
-    };
-    match step {
-        Step::Write(next) => record_change_messages(record, next, observation),
+    let message = match step {
+        Step::Write(next) => return record_change_messages(record, next, observation),
         Step::CreateVolume(server) => {
-            single_message(step_name(server), format!("Creating the volume for {server}"))
+            (startup_step_name(*server, record), format!("Creating the volume for {server}"))
         }
         Step::CreatePod(server, _) => {
-            single_message(step_name(server), format!("Starting {server}"))
+            (startup_step_name(*server, record), format!("Starting {server}"))
         }
-        Step::DeletePod(server) | Step::Interrupt(server) => {
-            let cluster = observation.observed.cluster.as_ref();
-            if cluster.is_some_and(|cluster| cluster.voters.contains(server)) {
-                single_message("Restart", format!("Restarting {server} to apply changes"))
-            } else {
-                single_message(
-                    NO_STEP,
-                    format!("Stopping {server}, which is not a member of the cluster"),
-                )
-            }
-        }
-        Step::DeleteVolume(server)
-            if observation.observed.volumes.get(server).is_some_and(|volume| volume.outdated) =>
-        {
-            single_message(
-                NO_STEP,
-                format!(
-                    "Deleting the unused volume for {server}, because spec.storage has changed"
-                ),
-            )
-        }
-        Step::DeleteVolume(server) => single_message(
-            NO_STEP,
-            format!("Deleting the volume for {server}, which has left the cluster"),
-        ),
+        Step::DeletePod(server) | Step::Interrupt(server) => stop_message(*server, observation),
+        Step::DeleteVolume(server) => (NO_STEP, describe_volume_deletion(*server, observation)),
         Step::Transfer { from, to } => {
-            single_message("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
+            ("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
         }
-        Step::Join(server, _) => {
-            single_message("AddLearner", format!("Adding {server} to the cluster"))
+        Step::Join(server, _) => ("AddLearner", format!("Adding {server} to the cluster")),
+        Step::Remove(server) => ("EnterJoint", format!("Removing {server}: {JOINT_MAJORITY}")),
+        Step::Bootstrap(lost) => {
+            let lost = format_servers(lost);
+            let text = format!(
+                "Creating the cluster without {lost}, whose volumes were lost before bootstrap"
+            );
+            (NO_STEP, text)
         }
-        Step::Remove(server) => single_message(
-            "EnterJoint",
-            format!(
-                "Removing {server}: decisions need a majority of both the old and the new \
-                 configuration until the change is complete"
-            ),
-        ),
-        Step::Bootstrap(lost) => single_message(
-            NO_STEP,
-            format!(
-                "Creating the cluster without {}, whose volumes were lost before bootstrap",
-                format_servers(lost)
-            ),
-        ),
-        Step::CheckImage => single_message("CheckImage", "Checking the new image".to_owned()),
-        Step::Backup => single_message(
-            "Backup",
-            "Taking a backup before restarting the first server".to_owned(),
-        ),
+        Step::CheckImage => ("CheckImage", "Checking the new image".to_owned()),
+        Step::Backup => ("Backup", "Taking a backup before restarting the first server".to_owned()),
         Step::Recover(server) => {
-            let reason = observation
-                .recovery
-                .as_ref()
-                .and_then(pod_problem)
-                .map(|reason| format!(": {reason}"))
-                .unwrap_or_default();
-            single_message(
-                "Recover",
-                format!("Creating a new cluster from {server}'s volume{reason}"),
-            )
+            let details = pod_details(observation.recovery.as_ref());
+            ("Recover", format!("Creating a new cluster from {server}'s volume{details}"))
         }
-        Step::Wait(wait_reason @ WaitReason::Starting(server)) => single_message(
-            step_name(server),
-            wait_message(wait_reason).1 + &wait_details(wait_reason, observation),
-        ),
-        Step::Wait(wait_reason) => single_message(
-            wait_message(wait_reason).0,
-            wait_message(wait_reason).1 + &wait_details(wait_reason, observation),
-        ),
-        Step::Stop(problem) => {
-            single_message(NO_STEP, explain_problem(problem, observation).message)
+        Step::Wait(wait_reason) => {
+            let (name, text) = wait_message(wait_reason, record);
+            (name, text + &wait_details(wait_reason, observation))
         }
-        Step::Done => single_message(NO_STEP, "The cluster is up to date".to_owned()),
+        Step::Stop(problem) => (NO_STEP, explain_problem(problem, observation).message),
+        Step::Done => (NO_STEP, "The cluster is up to date".to_owned()),
+    };
+    vec![message]
+}
+
+/// Returns the step that a server's start belongs to. Only a new server's is part of a change.
+fn startup_step_name(server: Server, record: Option<&Record>) -> &'static str {
+    match record.and_then(|record| record.newcomer) {
+        Some(newcomer) if newcomer.server == server => "AddLearner",
+        _ => NO_STEP,
+    }
+}
+
+fn is_voter(server: Server, observation: &Observation) -> bool {
+    observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.voters.contains(&server))
+}
+
+fn stop_message(server: Server, observation: &Observation) -> StepMessage {
+    if is_voter(server, observation) {
+        ("Restart", format!("Restarting {server} to apply changes"))
+    } else {
+        (NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
+    }
+}
+
+fn describe_volume_deletion(server: Server, observation: &Observation) -> String {
+    if observation.observed.volumes.get(&server).is_some_and(|volume| volume.outdated) {
+        format!("Deleting the unused volume for {server}, because spec.storage has changed")
+    } else {
+        format!("Deleting the volume for {server}, which has left the cluster")
     }
 }
 
@@ -135,71 +112,57 @@ fn record_change_messages(
         return vec![(NO_STEP, format!("Creating a cluster of {} servers", new_record.founders.0))];
     };
     match (old_record.newcomer, new_record.newcomer) {
-        (None, Some(newcomer)) => {
-            let server = newcomer.server;
-            let text = match newcomer.replaces {
-                Some(replaced) => {
-                    format!("Replacing {replaced}, whose volume was lost, with new server {server}")
-                }
-                None => format!("Adding new server {server}"),
-            };
-            vec![("AddLearner", text)]
-        }
-        (Some(newcomer), None) => {
-            let server = newcomer.server;
-            if !observation
-                .observed
-                .cluster
-                .as_ref()
-                .is_some_and(|cluster| cluster.voters.contains(&server))
-            {
-                return vec![(
-                    NO_STEP,
-                    format!("{server} is no longer needed and will not be added"),
-                )];
-            }
-            vec![
-                ("CatchUp", format!("{server} has received all data")),
-                (
-                    "EnterJoint",
-                    format!(
-                        "{server} has caught up: decisions need a majority of both the old and the \
-                         new configuration until the change is complete"
-                    ),
-                ),
-                ("CommitNew", format!("The configuration that adds {server} is committed")),
-                ("LeaveJoint", format!("{server} is now a voter")),
-            ]
-        }
+        (None, Some(newcomer)) => vec![("AddLearner", describe_newcomer(newcomer))],
+        (Some(newcomer), None) => change_end_messages(newcomer.server, observation),
         _ if old_record.stage == Stage::Servers && new_record.stage == Stage::Founded => {
             vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
-        _ => {
-            let changed_templates = new_record.templates.iter().filter(|(server, new)| {
-                old_record.templates.get(server).is_some_and(|old| old != *new)
-            });
-            changed_templates
-                .map(|(server, new)| {
-                    (
-                        "Restart",
-                        format!(
-                            "Updating {server} to image {} and the current settings",
-                            new.image
-                        ),
-                    )
-                })
-                .collect()
-        }
+        _ => template_change_messages(old_record, new_record),
     }
 }
 
-fn wait_message(wait_reason: &WaitReason) -> StepMessage {
+fn describe_newcomer(Newcomer { server, replaces }: Newcomer) -> String {
+    match replaces {
+        Some(replaced) => {
+            format!("Replacing {replaced}, whose volume was lost, with new server {server}")
+        }
+        None => format!("Adding new server {server}"),
+    }
+}
+
+/// Returns what to report once a new server has been added or abandoned.
+fn change_end_messages(server: Server, observation: &Observation) -> Vec<StepMessage> {
+    if !is_voter(server, observation) {
+        return vec![(NO_STEP, format!("{server} is no longer needed and will not be added"))];
+    }
+    vec![
+        ("CatchUp", format!("{server} has received all data")),
+        ("EnterJoint", format!("{server} has caught up: {JOINT_MAJORITY}")),
+        ("CommitNew", format!("The configuration that adds {server} is committed")),
+        ("LeaveJoint", format!("{server} is now a voter")),
+    ]
+}
+
+fn template_change_messages(old_record: &Record, new_record: &Record) -> Vec<StepMessage> {
+    let mut messages = Vec::new();
+    for (server, new) in &new_record.templates {
+        if old_record.templates.get(server).is_some_and(|old| old != new) {
+            let text = format!("Updating {server} to image {} and the current settings", new.image);
+            messages.push(("Restart", text));
+        }
+    }
+    messages
+}
+
+fn wait_message(wait_reason: &WaitReason, record: Option<&Record>) -> StepMessage {
     match wait_reason {
         WaitReason::Volume(server) => {
             (NO_STEP, format!("Waiting for {server}'s volume to be deleted"))
         }
         WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
-        WaitReason::Starting(server) => (NO_STEP, format!("Waiting for {server} to become ready")),
+        WaitReason::Starting(server) => {
+            (startup_step_name(*server, record), format!("Waiting for {server} to become ready"))
+        }
         WaitReason::CatchingUp(server) => {
             ("CatchUp", format!("{server} is catching up and cannot vote yet"))
         }
@@ -217,23 +180,21 @@ fn wait_details(wait_reason: &WaitReason, observation: &Observation) -> String {
         WaitReason::Backup => observation.backups.iter().flatten().last(),
         _ => None,
     };
-    pod.and_then(pod_problem).map(|reason| format!(": {reason}")).unwrap_or_default()
+    pod_details(pod)
+}
+
+/// Returns a pod's problem as the end of a message; empty if there is none.
+fn pod_details(pod: Option<&Pod>) -> String {
+    match pod.and_then(pod_problem) {
+        Some(reason) => format!(": {reason}"),
+        None => String::new(),
+    }
 }
 
 /// Returns why the operator has stopped, and what to do.
 pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> StepRefusal {
-    StepRefusal::general(match problem {
-        Problem::ImageUnusable => {
-            let pod = observation.image_check.as_ref();
-            let refusal = pod.and_then(StepRefusal::from_pod);
-            let reason = refusal
-                .map_or("The new image does not start".to_owned(), |refusal| refusal.message);
-            let retry_hint = pod
-                .map(|pod| format!(". To check it again: kubectl delete pod {}", pod.name_any()));
-            let message =
-                format!("{reason}. No server was restarted{}", retry_hint.unwrap_or_default());
-            return StepRefusal { reason: "ImageUnusable", message };
-        }
+    let message = match problem {
+        Problem::ImageUnusable => return explain_unusable_image(observation.image_check.as_ref()),
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
             "The config map that records the servers is missing, but their volumes still exist. \
@@ -265,13 +226,8 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
                 .to_owned()
         }
         Problem::BackupFailed => {
-            let reason = observation
-                .backups
-                .iter()
-                .flatten()
-                .next()
-                .and_then(pod_problem)
-                .unwrap_or_default();
+            let first_attempt = observation.backups.iter().flatten().next();
+            let reason = first_attempt.and_then(pod_problem).unwrap_or_default();
             format!(
                 "The backup before the image change failed, so no server was restarted: {reason}. \
                  To retry: kubectl delete pod --selector {GROUP}/cluster={},{GROUP}/role=task. To \
@@ -279,5 +235,19 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
                 observation.name
             )
         }
-    })
+    };
+    StepRefusal::general(message)
+}
+
+/// `check` is the pod that has tried the new image.
+fn explain_unusable_image(check: Option<&Pod>) -> StepRefusal {
+    let mut message = match check.and_then(StepRefusal::from_pod) {
+        Some(refusal) => refusal.message,
+        None => "The new image does not start".to_owned(),
+    };
+    message += ". No server was restarted";
+    if let Some(pod) = check {
+        message += &format!(". To check it again: kubectl delete pod {}", pod.name_any());
+    }
+    StepRefusal { reason: "ImageUnusable", message }
 }

@@ -32,29 +32,12 @@ pub(crate) async fn publish(
         ..old.clone()
     };
     if let Some((observation, step)) = round {
-        let cluster = observation.observed.cluster.as_ref();
-        let is_bootstrapped = observation
-            .observed
-            .record
-            .as_ref()
-            .is_some_and(|record| record.stage == Stage::Founded);
-        status.phase = match step {
-            Step::Stop(_) => "Stopped",
-            _ if !is_bootstrapped => "Creating",
-            Step::Done => "Ready",
-            _ => "Changing",
-        }
-        .to_owned();
-        status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
-        status.leader = cluster
-            .and_then(|cluster| cluster.leader)
-            .map(|leader| leader.to_string())
-            .unwrap_or_default();
-        status.kept = retained_objects(observation);
+        describe_servers(&mut status, observation, step);
     }
     if status.leader.is_empty() {
         status.leader = NO_STEP.to_owned();
     }
+
     let has_leader = status.leader != NO_STEP;
     let (reason, refusal_message) =
         refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
@@ -66,10 +49,13 @@ pub(crate) async fn publish(
         condition(&old, "Warning", !warning.is_empty(), "EvenSize", &warning),
     ];
     status.problem = if refusal.is_some() { refusal_message } else { &warning }.to_owned();
+
     if status == old {
         return Ok(());
     }
     api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
+
+    // A refusal is emitted only as a warning. The first condition, `Ready`, is not a warning.
     if status.message != old.message && status.message != refusal_message {
         let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
         emit(api, resource, "Normal", reason, &status.message).await;
@@ -81,6 +67,27 @@ pub(crate) async fn publish(
     }
     resource.status = Some(status);
     Ok(())
+}
+
+/// Sets the fields of the status that depend on what the operator has observed and decided.
+fn describe_servers(status: &mut Status, observation: &Observation, step: &Step) {
+    let record = observation.observed.record.as_ref();
+    let is_bootstrapped = record.is_some_and(|record| record.stage == Stage::Founded);
+    let phase = match step {
+        Step::Stop(_) => "Stopped",
+        _ if !is_bootstrapped => "Creating",
+        Step::Done => "Ready",
+        _ => "Changing",
+    };
+    status.phase = phase.to_owned();
+
+    let cluster = observation.observed.cluster.as_ref();
+    status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
+    status.leader = match cluster.and_then(|cluster| cluster.leader) {
+        Some(leader) => leader.to_string(),
+        None => String::new(),
+    };
+    status.kept = retained_objects(observation);
 }
 
 fn size_warning(size: u8) -> Option<String> {

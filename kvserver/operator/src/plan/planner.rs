@@ -3,9 +3,10 @@
 use super::situation::Situation;
 use crate::plan::{
     Cluster, DesiredState, Failure, Newcomer, ObservedState, Problem, Record, Recovery, Stage,
-    StartMode, Step, Volume, WaitReason,
+    StartMode, Step, WaitReason,
 };
 use raftlab_types::Server;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Returns the next step from the `observed` state to the `desired` one.
@@ -14,20 +15,20 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
         return Step::Stop(Problem::NoServers);
     }
     let Some(record) = &observed.record else {
-        return if observed.volumes.is_empty() {
-            Step::Write(Record {
-                founders: Server(desired.size),
-                stage: Stage::Volumes,
-                last_id: Server(desired.size),
-                volumes: BTreeMap::new(),
-                templates: BTreeMap::new(),
-                newcomer: None,
-                recovery: None,
-            })
-        } else {
-            Step::Stop(Problem::NoRecord)
-        };
+        if !observed.volumes.is_empty() {
+            return Step::Stop(Problem::NoRecord);
+        }
+        return Step::Write(Record {
+            founders: Server(desired.size),
+            stage: Stage::Volumes,
+            last_id: Server(desired.size),
+            volumes: BTreeMap::new(),
+            templates: BTreeMap::new(),
+            newcomer: None,
+            recovery: None,
+        });
     };
+
     let empty_cluster = Cluster::default();
     let situation = Situation {
         observed,
@@ -35,6 +36,7 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
         record,
         cluster: observed.cluster.as_ref().unwrap_or(&empty_cluster),
     };
+    // In order of priority: the first that has something to do decides.
     let steps = [
         Situation::adopt_templates,
         Situation::create_volumes,
@@ -57,20 +59,31 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
 impl Situation<'_> {
     /// Creates the volumes of the initial members, and replaces those that are outdated.
     fn create_volumes(&self) -> Option<Step> {
-        let stage = Some(self.record.stage).filter(|stage| *stage != Stage::Founded)?;
-        let step_for_founder = |founder: Server| {
-            if stage == Stage::Volumes || !self.record.volumes.contains_key(&founder) {
-                return self.provide_volume(founder);
+        if self.record.stage == Stage::Founded {
+            return None;
+        }
+        for founder in (1..=self.record.founders.0).map(Server) {
+            if let Some(step) = self.prepare_founder_volume(founder) {
+                return Some(step);
             }
-            // Forget the volume before deleting it. Otherwise it would count as lost.
-            self.volume(founder).filter(|volume| volume.outdated && !volume.terminating)?;
-            self.stop(founder)
-                .or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
-        };
-        let step = (1..=self.record.founders.0).map(Server).find_map(step_for_founder);
-        step.or_else(|| {
-            (stage == Stage::Volumes).then(|| self.write(|record| record.stage = Stage::Servers))
-        })
+        }
+        if self.record.stage == Stage::Volumes {
+            return Some(self.write(|record| record.stage = Stage::Servers));
+        }
+        None
+    }
+
+    fn prepare_founder_volume(&self, founder: Server) -> Option<Step> {
+        if self.record.stage == Stage::Volumes || !self.record.volumes.contains_key(&founder) {
+            return self.provide_volume(founder);
+        }
+        let volume = self.volume(founder)?;
+        if !volume.outdated || volume.terminating {
+            return None;
+        }
+        // Forget the volume before deleting it. Otherwise it would count as lost.
+        self.stop(founder)
+            .or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
     }
 
     /// Creates and records the volume of a server that has never run.
@@ -101,23 +114,14 @@ impl Situation<'_> {
     /// Creates a new cluster from one volume, once per user request.
     fn recover(&self) -> Option<Step> {
         let Some(Recovery { server, done }) = self.record.recovery else {
-            // The recovery runs the server's image, so `repair` must first replace an unusable one.
-            let server = self
-                .desired
-                .recover
-                .filter(|server| self.failure(*server) != Some(Failure::Image))?;
-            let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
-            return Some(
-                if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
-                    self.write(|record| record.recovery = Some(Recovery { server, done: false }))
-                } else {
-                    Step::Stop(Problem::NothingToRecover)
-                },
-            );
+            return self.start_recovery();
         };
         if done {
-            let is_withdrawn = self.desired.recover != Some(server);
-            return is_withdrawn.then(|| self.write(|record| record.recovery = None));
+            // Remember the recovery until the user withdraws the request, or it would be repeated.
+            if self.desired.recover == Some(server) {
+                return None;
+            }
+            return Some(self.write(|record| record.recovery = None));
         }
         if self.observed.recovered {
             // The other volumes contain the previous cluster's data. They are kept but no longer
@@ -125,7 +129,8 @@ impl Situation<'_> {
             return Some(self.write(|record| {
                 record.volumes.retain(|other, _| *other == server);
                 record.stage = Stage::Founded;
-                (record.newcomer, record.recovery) = (None, Some(Recovery { server, done: true }));
+                record.newcomer = None;
+                record.recovery = Some(Recovery { server, done: true });
             }));
         }
         self.observed
@@ -135,10 +140,29 @@ impl Situation<'_> {
             .or(Some(Step::Recover(server)))
     }
 
+    /// Records the user's request for a recovery, if there is one and it applies.
+    fn start_recovery(&self) -> Option<Step> {
+        let server = self.desired.recover?;
+        // The recovery runs the server's image, so `repair` must first replace an unusable one.
+        if self.failure(server) == Some(Failure::Image) {
+            return None;
+        }
+
+        let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
+        if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
+            Some(self.write(|record| record.recovery = Some(Recovery { server, done: false })))
+        } else {
+            Some(Step::Stop(Problem::NothingToRecover))
+        }
+    }
+
     /// Abandons the new server if it is no longer needed or cannot join.
     fn abandon_newcomer(&self) -> Option<Step> {
         let Newcomer { server, replaces } = self.record.newcomer?;
-        self.cluster.leader.filter(|_| !self.cluster.changing && !self.is_member(server))?;
+        if self.cluster.leader.is_none() || self.cluster.changing || self.is_member(server) {
+            return None;
+        }
+
         let is_unusable = self.record.volumes.contains_key(&server)
             && self.volume(server).is_none_or(|volume| volume.terminating || volume.outdated);
         let voters = self.cluster.voters.len()
@@ -171,9 +195,12 @@ impl Situation<'_> {
 
     fn await_leader(&self) -> Option<Step> {
         if self.cluster.leader.is_some() {
-            return (self.record.stage == Stage::Servers)
-                .then(|| self.write(|record| record.stage = Stage::Founded));
+            if self.record.stage == Stage::Servers {
+                return Some(self.write(|record| record.stage = Stage::Founded));
+            }
+            return None;
         }
+
         let voters = self.voters();
         let lost = self.lost_voters();
         if !lost.is_empty() && lost.len() * 2 >= voters.len() {
@@ -231,15 +258,16 @@ impl Situation<'_> {
         if size < desired_size {
             return Some(self.reserve_newcomer(None));
         }
+        if size == desired_size {
+            return None;
+        }
+
         // Unhealthy servers are removed first, then the newest ones.
-        let is_healthy = |server: Server| self.pod(server).is_some_and(|pod| pod.ready);
-        let victim = self
-            .cluster
-            .voters
-            .iter()
-            .copied()
-            .min_by_key(|server| (is_healthy(*server), 255 - server.0));
-        victim.filter(|_| size > desired_size).map(|server| self.remove(server))
+        let victim = self.cluster.voters.iter().copied().min_by_key(|server| {
+            let is_healthy = self.pod(*server).is_some_and(|pod| pod.ready);
+            (is_healthy, Reverse(*server))
+        })?;
+        Some(self.remove(victim))
     }
 
     fn reserve_newcomer(&self, replaces: Option<Server>) -> Step {
@@ -263,32 +291,36 @@ impl Situation<'_> {
 
     /// Stops servers that have left the cluster, and then deletes their volumes.
     fn clean_up(&self) -> Option<Step> {
-        let has_left = |server: &Server| self.has_left(*server);
-        if let Some((server, _)) =
-            self.observed.pods.iter().find(|(server, pod)| has_left(server) && !pod.terminating)
-        {
-            return Some(Step::DeletePod(*server));
+        for (&server, pod) in &self.observed.pods {
+            if self.has_left(server) && !pod.terminating {
+                return Some(Step::DeletePod(server));
+            }
         }
+
         // An unrecorded volume that a pod has used may hold the only copy of some data, so it is
         // kept.
-        let is_stray = |(server, volume): &(&Server, &Volume)| {
-            volume.unused
+        for (&server, volume) in &self.observed.volumes {
+            if volume.unused
                 && !volume.terminating
-                && **server <= self.record.last_id
-                && has_left(server)
-                && self.volume(**server).is_none()
-        };
-        if let Some((server, _)) = self.observed.volumes.iter().find(is_stray) {
-            return Some(Step::DeleteVolume(*server));
-        }
-        let former_members = self.record.volumes.keys().copied().filter(has_left);
-        former_members.filter(|server| self.pod(*server).is_none()).find_map(|server| {
-            match self.volume(server) {
-                Some(volume) if volume.terminating => None,
-                Some(_) => Some(Step::DeleteVolume(server)),
-                None => Some(self.write(|record| drop(record.volumes.remove(&server)))),
+                && server <= self.record.last_id
+                && self.has_left(server)
+                && self.volume(server).is_none()
+            {
+                return Some(Step::DeleteVolume(server));
             }
-        })
+        }
+
+        for &server in self.record.volumes.keys() {
+            if !self.has_left(server) || self.pod(server).is_some() {
+                continue;
+            }
+            match self.volume(server) {
+                Some(volume) if volume.terminating => {}
+                Some(_) => return Some(Step::DeleteVolume(server)),
+                None => return Some(self.write(|record| drop(record.volumes.remove(&server)))),
+            }
+        }
+        None
     }
 
     fn await_clean_up(&self) -> Option<Step> {

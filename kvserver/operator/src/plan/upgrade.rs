@@ -10,7 +10,10 @@ use raftlab_types::Server;
 impl Situation<'_> {
     /// Records the templates of servers that version 0.1 created.
     pub(super) fn adopt_templates(&self) -> Option<Step> {
-        (!self.record.templates.keys().eq(self.record.volumes.keys())).then(|| self.write(|_| {}))
+        if self.record.templates.keys().eq(self.record.volumes.keys()) {
+            return None;
+        }
+        Some(self.write(|_| {}))
     }
 
     pub(super) fn failure(&self, server: Server) -> Option<Failure> {
@@ -29,34 +32,60 @@ impl Situation<'_> {
     /// from being reached: too few servers can run to elect a leader, or the server is about to
     /// join.
     pub(super) fn repair(&self) -> Option<Step> {
-        let servers =
-            || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
-        let runnable_count = servers()
-            .filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server))
-            .count();
-        let size =
-            Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
-        // The first election needs all initial members.
-        let is_down = self.cluster.leader.is_none()
-            && (runnable_count * 2 <= size || self.record.stage == Stage::Servers);
-        servers().filter(|server| is_down || self.is_newcomer(*server)).find_map(|server| {
+        let is_down = self.is_down();
+        for server in self.servers_with_volumes() {
+            if !is_down && !self.is_newcomer(server) {
+                continue;
+            }
+            let Some(failure) = self.failure(server) else { continue };
+
             let old = self.template(server);
             let mut new = self.desired.template.clone();
-            if self.failure(server)? == Failure::Placement {
+            if failure == Failure::Placement {
                 new.image.clone_from(&old.image);
             }
-            let has_change = |other: &Server| {
-                let template = self.template(*other);
-                template.image == new.image && old.image != new.image
-                    || template.settings == new.settings && old.settings != new.settings
-            };
-            // If other servers already have the change, it must have worked for one of them.
-            let mut changed_servers = servers().filter(has_change).peekable();
-            let is_template_viable = changed_servers.peek().is_none()
-                || changed_servers
-                    .any(|other| self.is_running(other) && !self.needs_restart(other));
-            (new != *old && is_template_viable).then(|| self.assign(server, new.clone()))
-        })
+            if new != *old && self.is_change_viable(old, &new) {
+                return Some(self.assign(server, new));
+            }
+        }
+        None
+    }
+
+    fn servers_with_volumes(&self) -> impl Iterator<Item = Server> {
+        self.record.volumes.keys().copied().filter(|server| self.has_volume(*server))
+    }
+
+    /// Returns whether there is no leader, and too few servers can run to elect one.
+    fn is_down(&self) -> bool {
+        let runnable_count = self
+            .servers_with_volumes()
+            .filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server))
+            .count();
+        let size = match self.voters().len() {
+            0 => self.record.volumes.len(),
+            size => size,
+        };
+        // The first election needs all initial members.
+        self.cluster.leader.is_none()
+            && (runnable_count * 2 <= size || self.record.stage == Stage::Servers)
+    }
+
+    /// If other servers already have a change, it must have worked for one of them.
+    fn is_change_viable(&self, old: &Template, new: &Template) -> bool {
+        let mut is_untried = true;
+        for server in self.servers_with_volumes() {
+            let template = self.template(server);
+            let has_new_image = template.image == new.image && old.image != new.image;
+            let has_new_settings =
+                template.settings == new.settings && old.settings != new.settings;
+            if has_new_image || has_new_settings {
+                if self.is_running(server) && !self.needs_restart(server) {
+                    return true;
+                }
+                is_untried = false;
+            }
+        }
+        is_untried
     }
 
     pub(super) fn roll_out(&self) -> Option<Step> {
@@ -66,12 +95,14 @@ impl Situation<'_> {
         {
             return Some(Step::Wait(WaitReason::Pod(stopping_voter)));
         }
+
         let is_assigned = |server: Server| *self.template(server) == self.desired.template;
         if let Some(next) =
             voters().find(|server| is_assigned(*server) && self.needs_restart(*server))
         {
             return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
         }
+
         // A server that fails with an earlier template may need the new one, so do not wait for it.
         let is_starting =
             |server: Server| !self.is_running(server) && self.failure(server).is_none();
@@ -81,6 +112,7 @@ impl Situation<'_> {
         if let Some(starting_voter) = voters().find(must_wait) {
             return Some(Step::Wait(WaitReason::Starting(starting_voter)));
         }
+
         // An interrupted turn is finished first. Unhealthy servers come next, and the leader last.
         let next = voters().filter(|server| !is_assigned(*server)).min_by_key(|server| {
             let is_leader = Some(*server) == self.cluster.leader;
