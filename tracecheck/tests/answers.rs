@@ -3,7 +3,7 @@
 use crate::command::Cli;
 use crate::runs::{before_and_after, lose, lost_reply, no_leader, overwritten_put};
 use crate::script::{Script, done, op, put, s};
-use tracecheck::schema::{Action, Event, Kind, KvOutcome, Node, Timer};
+use tracecheck::schema::{Action, Event, Kind, KvKind, KvOutcome, Node, RejectReason, Timer};
 use tracecheck_rules::Rule;
 use tracecheck_rules::recorded::{rules_event, settled_event};
 
@@ -43,7 +43,10 @@ fn a_summary_has_leaders_faults_overwrites_and_operations() {
     assert_says(
         &ask(&no_leader(), "summary", &[]),
         &[
-            "No leader was ever elected. s2, 3 elections for terms 2–4",
+            "No leader was ever elected. s2 made 5 attempts in that time.",
+            "In 3 elections for terms 2–4, it timed out, with 1 of the 2 votes that it needed.",
+            "s1 refused (s2's log is empty",
+            "The request to s3 was lost (the link is cut).",
             "no winner in terms 2–6",
             "3 lost messages",
         ],
@@ -56,13 +59,13 @@ fn elections_name_refusals_losses_and_late_replies() {
         &ask(&no_leader(), "elections", &["--node", "s2"]),
         &[
             "s2 never became the leader, in 5 attempts.",
-            "3 elections for terms 2–4, the last at",
+            "3 elections for terms 2–4, started from",
             "timed out, with 1 of the 2 votes that it needed",
             "s1: refused (s2's log is empty, but the voter's ends with entry 1 of term 1)",
             "s3: the request was lost (the link is cut)",
             "election for term 5: timed out",
             "s3: granted; the reply arrived after the attempt had ended",
-            "election for term 6: undecided when the trace ends",
+            "election for term 6: was still waiting when the trace ended",
         ],
     );
 }
@@ -156,7 +159,9 @@ fn an_operation_shows_where_its_reply_went() {
     assert_says(
         &ask(&lost_reply(), "operation", &["c1/1"]),
         &[
-            "ms: unknown. Its client made 2 attempts. Its entry 2 of term 1 was committed",
+            "ms: unknown. Its client made 2 attempts. It was forwarded from s2 to s1.",
+            "Its entry 2 of term 1 was committed",
+            "s1 executed it at",
             "s1 executes entry 2: ok",
             "s1 replies to s2: ok; the reply was lost (the link is cut)",
             "attempt 2: c1 sends it to s3; the request has no recorded arrival",
@@ -191,9 +196,102 @@ fn diff_shows_the_first_difference_and_both_continuations() {
         ask(&changed, "diff", &[&cli.file("before.jsonl", before.text())])
     };
     assert_says(&difference_after(|it| it.records[3].t_ns += 500_000), &["0.5 ms earlier"]);
+    assert_says(&difference_after(|it| it.records[3].t_ns += 1), &["(s1#2 at", "less than 0.1 ms"]);
     assert_says(&difference_after(|it| it.records.truncate(5)), &["run.jsonl ends there"]);
     let text = difference_after(|it| it.records[3].state.as_mut().expect("a state").term = 9);
     assert_says(&text, &["the server's term is 9 in run.jsonl and 1 in before.jsonl"]);
+}
+
+#[test]
+fn diff_names_the_event_and_the_words_that_differ() {
+    let run = |receiver: u8, armed: &[Timer]| {
+        let mut script = Script::started(3);
+        script.campaign(1, 1).send(1, Kind::VoteRequest, receiver, 1);
+        script.recv_resetting_timers(receiver, 1, armed).end()
+    };
+    let cli = Cli::new();
+    let other = cli.file("other.jsonl", run(2, &[]).text());
+
+    let text = ask(&run(2, &[Timer::Election]), "diff", &[&other]);
+    assert_says(&text, &["(s2#2 at 0.0", "Only", "run.jsonl has “arms election timer”."]);
+    assert_says(&ask(&run(3, &[]), "diff", &[&other]), &["The difference is “s3” versus “s2”."]);
+}
+
+#[test]
+fn an_operation_counts_its_forwards_entries_and_lost_replies() {
+    let run = |lost_replies: u64| {
+        let (id, call) = (op(1, 1), put("k", "v"));
+        let mut script = Script::coordinated();
+        script.arrives(id, &call, 2);
+        for index in 2..6 {
+            script.forward(2, 1, id, &call).commits((index, 1, 77));
+            script.executes(1, (index, 77), id, &call, done());
+            script.kv_send(s(1), KvKind::ForwardReply, s(2), id);
+            if index - 2 < lost_replies {
+                lose(&mut script, None, 1, 2);
+            } else {
+                script.kv_recv(s(2), s(1));
+            }
+        }
+        ask(&script.stopped(), "operation", &["c1/1"])
+    };
+
+    assert_says(
+        &run(4),
+        &[
+            "It was forwarded 4 times from s2 to s1.",
+            "It was appended 4 times, and every entry was committed. s1 executed it at",
+            "All 4 replies from s1 to s2 were lost (the link is cut).",
+        ],
+    );
+    assert_says(&run(1), &["1 of the 4 replies from s1 to s2 was lost"]);
+}
+
+#[test]
+fn a_duration_is_the_difference_of_the_printed_times() {
+    let mut script = Script::started(3).election(1, 2, 1).end();
+    for record in &mut script.records[1..] {
+        record.t_ns = 312_190_000;
+    }
+    script.records[0].t_ns = 0;
+    assert_says(&ask(&script, "summary", &[]), &["no leader (312.1 ms) 0.3121"]);
+}
+
+#[test]
+fn refused_requests_are_a_diagnosis_but_heartbeats_are_not() {
+    let mut script = Script::started(3);
+    script.election(1, 2, 1).send(1, Kind::AppendRequest, 2, 1);
+    script.recv_resetting_timers(2, 1, &[Timer::Election]);
+    let healthy = ask(&script.clone().end(), "elections", &["--node", "s2"]);
+    assert_says(&healthy, &["timeout in this trace.", "was following s1, the leader of term 1"]);
+    assert!(!healthy.contains("restarted"), "{healthy}");
+
+    for term in 2..=3 {
+        script.campaign(3, term).send(3, Kind::VoteRequest, 2, term);
+        script.recv_resetting_timers(2, 3, &[Timer::Election]);
+        script.refuse(2, 3, term, Some(RejectReason::LogBehind));
+    }
+    let text = ask(&script.end(), "elections", &["--node", "s2"]);
+    assert_says(&text, &["2 messages in a row", "from s3; it refused all of them"]);
+}
+
+#[test]
+fn elections_name_the_message_that_ended_them_and_servers_that_the_test_plays() {
+    let mut script = Script::started(3);
+    script.header.scripted = vec![s(3)];
+    script.campaign(1, 1).send(1, Kind::VoteRequest, 3, 1);
+    lose(&mut script, Some(Kind::VoteRequest), 1, 3);
+    if let Event::Lost { why, .. } = &mut script.last().event {
+        *why = "the node does not serve raft".to_owned();
+    }
+    script.campaign(2, 7).recv_vote(2, 1, 7);
+    assert_says(
+        &ask(&script.end(), "elections", &["--node", "s1"]),
+        &[
+            "became a follower in term 7 after a RequestVote RPC from s2",
+            "s3: the request was not answered (the test plays this server)",
+        ],
+    );
 }
 
 #[test]

@@ -151,26 +151,23 @@ impl Collector {
     ) {
         let delivered = cause.and_then(|cause| self.messages.get(&cause)).copied();
         match record.event {
+            // The request travels to the voter.
             Event::Send {
                 kind: kind @ (Kind::PreVoteRequest | Kind::VoteRequest),
                 to,
                 term,
                 ..
             } => {
-                let link = (server, to, kind == Kind::PreVoteRequest);
-                let Some(id) = self.add_exchange(link, term) else { return };
-                self.exchange(id).sent = Some(position);
-                self.messages.insert(position, id);
+                self.send_request((server, to, kind == Kind::PreVoteRequest), term, position);
             }
             Event::Recv {
                 kind: kind @ (Kind::PreVoteRequest | Kind::VoteRequest), from, ..
             } => {
-                self.receive_request(
-                    (from, server, kind == Kind::PreVoteRequest),
-                    position,
-                    delivered,
-                );
+                let link = (from, server, kind == Kind::PreVoteRequest);
+                self.receive_request(link, position, delivered);
             }
+
+            // The voter decides.
             Event::PreVoteConfirm { candidate_server_id: candidate, term, .. } => {
                 self.decide((candidate, server, true), term, (position, true));
             }
@@ -183,6 +180,8 @@ impl Collector {
             Event::VoteReject { candidate_server_id: candidate, term, .. } => {
                 self.decide((candidate, server, false), term, (position, false));
             }
+
+            // The reply travels back.
             Event::Send {
                 kind: kind @ (Kind::PreVoteReply | Kind::VoteReply), to, says, ..
             } => {
@@ -195,6 +194,12 @@ impl Collector {
             }
             _ => {}
         }
+    }
+
+    fn send_request(&mut self, link: Link, term: Term, position: usize) {
+        let Some(id) = self.add_exchange(link, term) else { return };
+        self.exchange(id).sent = Some(position);
+        self.messages.insert(position, id);
     }
 
     fn receive_request(&mut self, link: Link, position: usize, delivered: Option<ExchangeId>) {

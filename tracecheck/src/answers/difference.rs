@@ -61,6 +61,28 @@ fn is_same(left: &Record, right: &Record) -> bool {
         && (left.t_ns, left.state, left.cause) == (right.t_ns, right.state, right.cause)
 }
 
+/// Points out the words in which two similar texts differ, in a sentence with a leading space.
+fn describe_changed_words(texts: [&str; 2], names: &[String; 2]) -> String {
+    let [mut old, mut new] = texts.map(|text| Vec::from_iter(text.split(' ')));
+    let is_same_word =
+        |(left, right): &(&&str, &&str)| left.trim_end_matches(',') == right.trim_end_matches(',');
+
+    // Remove the common words at the start, and then those at the end.
+    let prefix = old.iter().zip(&new).take_while(is_same_word).count();
+    old.drain(..prefix);
+    new.drain(..prefix);
+    let suffix = old.iter().rev().zip(new.iter().rev()).take_while(is_same_word).count();
+    let old = old[..old.len() - suffix].join(" ");
+    let new = new[..new.len() - suffix].join(" ");
+
+    match (old.trim_end_matches(','), new.trim_end_matches(',')) {
+        ("", "") => String::new(),
+        (old, "") => format!(" Only {} has “{old}”.", names[0]),
+        ("", new) => format!(" Only {} has “{new}”.", names[1]),
+        (old, new) => format!(" The difference is “{old}” versus “{new}”."),
+    }
+}
+
 impl Inquiry<'_> {
     /// Compares an earlier run with this one, and lists up to `length` events of each continuation.
     /// `names` are those of the earlier run and of this one.
@@ -113,17 +135,26 @@ impl Inquiry<'_> {
         let [old_name, new_name] = names;
         let (old, new) = (&earlier.records[left], &self.records[right]);
         let (old_text, new_text) = (earlier.event_line(left).text, self.event_line(right).text);
+        let (old_place, new_place) = (earlier.place(left), self.place(right));
         if old_text != new_text {
-            return format!(
-                ". Next, {old_name} has “{old_text}”, but {new_name} has “{new_text}”."
+            let mut text = format!(
+                ". Next, {old_name} has “{old_text}” ({old_place}), but {new_name} has \
+                 “{new_text}” ({new_place})."
             );
+            if old.at.node == new.at.node && old.event.action() == new.event.action() {
+                text += &describe_changed_words([&old_text, &new_text], names);
+            }
+            return text;
         }
+
+        let both = format!(". Both have “{new_text}” next ({new_place} in {new_name})");
         if old.t_ns != new.t_ns {
-            let gap = self.format_duration(old.t_ns.abs_diff(new.t_ns));
+            let gap = match earlier.printed_time(left).abs_diff(self.printed_time(right)) {
+                0 => "less than 0.1 ms".to_owned(),
+                gap => self.format_duration(gap),
+            };
             let direction = if new.t_ns > old.t_ns { "later" } else { "earlier" };
-            return format!(
-                ". Both have “{new_text}” next, but {new_name} has it {gap} {direction}."
-            );
+            return format!("{both}, but {new_name} has it {gap} {direction}.");
         }
 
         let mut changes = Vec::new();
@@ -135,7 +166,12 @@ impl Inquiry<'_> {
         if changes.is_empty() {
             changes.push("the records differ in their numbers or contents".to_owned());
         }
-        format!(". Both have “{new_text}” next, but {}.", changes.join("; "))
+        format!("{both}, but {}.", changes.join("; "))
+    }
+
+    /// Returns the ID and the time of a record: `s1#7 at 0.3087 s`.
+    fn place(&self, position: usize) -> String {
+        format!("{} at {}", self.records[position].at, self.time(position))
     }
 
     /// Returns the fields of a record's body and state, and its cause.

@@ -1,12 +1,13 @@
 //! Why did a server not become the leader?
 
-use super::attempts::{Attempt, Ending, Exchange};
+use super::attempts::{Attempt, Ending};
+use super::responses::Voters;
 use super::timeline::BarKind;
 use super::{Answer, Inquiry, Line};
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
-use tracecheck_judge::wording::{describe_log_end, join_and, pluralize};
-use tracecheck_schema::{Event, RejectReason, Server, Term, Timer};
+use tracecheck_judge::wording::{join_and, pluralize};
+use tracecheck_schema::{Event, Server, Term};
 
 /// A shorter time without a leader is just an election. The labs' longest timeout is 600 ms.
 const MIN_STALL_NS: u64 = 1_000_000_000;
@@ -14,9 +15,8 @@ const MIN_STALL_NS: u64 = 1_000_000_000;
 /// Attempts with the same outcome, between which no leader was elected.
 struct Fold<'a> {
     attempts: Vec<&'a Attempt>,
-    outcome: String,
     /// What the voters did in the first attempt.
-    responses: Vec<Line>,
+    responses: Vec<Voters>,
 }
 
 impl Inquiry<'_> {
@@ -39,12 +39,14 @@ impl Inquiry<'_> {
                 Some(Ending::Won) => won.push(first.term),
                 _ => failed += fold.attempts.len() as u64,
             }
-            let text = format!("{}: {}", self.name_attempts(fold), fold.outcome);
+            let text = format!("{}: {}", self.label_fold(fold), self.describe_fold(fold));
             let is_setback = first.ending() != Some(Ending::Won);
             lines.push(Line { is_setback, ..self.line(first.start, text) });
-            lines.extend(fold.responses.iter().cloned());
+            for voters in &fold.responses {
+                lines.push(Line { is_detail: true, ..self.line(voters.position, voters.label()) });
+            }
         }
-        lines.extend(self.last_timer_reset(server, 0));
+        lines.extend(self.timer_line(server));
 
         let failures = pluralize(failed, "attempt");
         let conclusion = match (&won[..], failed) {
@@ -113,12 +115,17 @@ impl Inquiry<'_> {
             return format!("{} did not ask for votes in that time. {timer}", join_and(&names));
         };
 
+        // The candidate may have made other attempts, before or after these.
         let candidate = fold.attempts[0].candidate;
-        let mut text = format!("{candidate}, {}: {}.", self.name_attempts(fold), fold.outcome);
-        for response in &fold.responses {
-            text += &format!(" {}.", response.text);
-        }
-        text
+        let own = folds.iter().filter(|other| other.attempts[0].candidate == candidate);
+        let total: usize = own.map(|other| other.attempts.len()).sum();
+        let article = if fold.attempts.len() == 1 { "the " } else { "" };
+        let mut sentences = vec![
+            format!("{candidate} made {} in that time.", pluralize(total as u64, "attempt")),
+            format!("In {article}{}, it {}.", name_attempts(fold), self.describe_fold(fold)),
+        ];
+        sentences.extend(fold.responses.iter().map(Voters::sentence));
+        sentences.join(" ")
     }
 
     fn is_running_at_end(&self, server: Server) -> bool {
@@ -137,39 +144,65 @@ impl Inquiry<'_> {
             if attempt.candidate != server || attempt.ending() == Some(Ending::Passed) {
                 continue;
             }
-            let outcome = self.describe_outcome(attempt);
-            let responses = self.describe_responses(attempt);
-            let texts: Vec<String> = responses.iter().map(|line| line.text.clone()).collect();
-            let key = (wins, attempt.is_pre_vote, outcome.clone(), texts);
-            let fold =
-                folds.entry(key).or_insert(Fold { attempts: Vec::new(), outcome, responses });
+
+            // Attempts fold even if they end in different terms.
+            let outcome = self.describe_outcome(attempt, &[]);
+            let responses = self.responses(attempt);
+            let labels: Vec<String> = responses.iter().map(Voters::label).collect();
+            let key = (wins, attempt.is_pre_vote, outcome, labels);
+            let fold = folds.entry(key).or_insert(Fold { attempts: Vec::new(), responses });
             fold.attempts.push(attempt);
         }
         folds.into_values().collect()
     }
 
-    fn name_attempts(&self, fold: &Fold<'_>) -> String {
-        let noun = if fold.attempts[0].is_pre_vote { "pre-vote" } else { "election" };
-        let terms: Vec<Term> = fold.attempts.iter().map(|attempt| attempt.term).collect();
-        let terms = format_terms(&terms);
-        match fold.attempts[..] {
-            [_, .., last] => {
-                let count = fold.attempts.len();
-                format!("{count} {noun}s for {terms}, the last at {}", self.time(last.start))
-            }
-            _ => format!("{noun} for {terms}"),
-        }
+    /// Names a fold's attempts, with their period if there are several.
+    fn label_fold(&self, fold: &Fold<'_>) -> String {
+        let name = name_attempts(fold);
+        let [first, .., last] = fold.attempts[..] else { return name };
+        format!("{name}, started from {} to {}", self.time(first.start), self.time(last.start))
     }
 
-    fn describe_outcome(&self, attempt: &Attempt) -> String {
-        let ending = match attempt.ending() {
-            Some(Ending::Won | Ending::Passed) => return "won".to_owned(),
-            Some(Ending::TimedOut) => "timed out".to_owned(),
-            Some(Ending::Repeated) => "started over".to_owned(),
-            Some(Ending::Followed(Some(leader))) => format!("gave way to the leader {leader}"),
-            Some(Ending::Followed(None)) => "became a follower".to_owned(),
-            Some(Ending::Stopped) => "went down".to_owned(),
-            None => "undecided when the trace ends".to_owned(),
+    /// Says how a fold's attempts ended, as the predicate of a sentence about the candidate.
+    fn describe_fold(&self, fold: &Fold<'_>) -> String {
+        let mut end_terms = Vec::new();
+        for attempt in &fold.attempts {
+            let state = attempt.end.and_then(|(end, _)| self.records[end].state);
+            end_terms.extend(state.map(|state| state.term));
+        }
+        self.describe_outcome(fold.attempts[0], &end_terms)
+    }
+
+    /// Says in which terms a candidate became a follower at this position, and on which message.
+    fn describe_step_down(
+        &self,
+        position: usize,
+        leader: Option<Server>,
+        terms: &[Term],
+    ) -> String {
+        let mut text = match leader {
+            Some(leader) => format!("gave way to the leader {leader}"),
+            None => "became a follower".to_owned(),
+        };
+        if !terms.is_empty() {
+            text += &format!(" in {}", format_terms(terms));
+        }
+        if let Event::Recv { kind, from, .. } = &self.records[position].event {
+            text += &format!(" after {} from {from}", kind.phrase());
+        }
+        text
+    }
+
+    fn describe_outcome(&self, attempt: &Attempt, end_terms: &[Term]) -> String {
+        let ending = match attempt.end {
+            Some((_, Ending::Won | Ending::Passed)) => return "won".to_owned(),
+            Some((_, Ending::TimedOut)) => "timed out".to_owned(),
+            Some((_, Ending::Repeated)) => "started over".to_owned(),
+            Some((end, Ending::Followed(leader))) => {
+                self.describe_step_down(end, leader, end_terms)
+            }
+            Some((_, Ending::Stopped)) => "went down".to_owned(),
+            None => "was still waiting when the trace ended".to_owned(),
         };
 
         // Without records of messages, nothing shows which votes the candidate had received.
@@ -190,153 +223,15 @@ impl Inquiry<'_> {
             format!("{ending}, with {votes} of the {quorum} votes that it needed")
         }
     }
+}
 
-    /// Such a server does not record what it receives. A project's header also lists its servers as
-    /// scripted, but has no voters.
-    fn is_played_by_test(&self, server: Server) -> bool {
-        self.header.scripted.contains(&server) && !self.header.voters.is_empty()
-    }
-
-    /// Returns a line for each set of voters that responded alike.
-    fn describe_responses(&self, attempt: &Attempt) -> Vec<Line> {
-        let mut voters = BTreeSet::from_iter(self.voters(attempt.candidate, attempt.start));
-        voters.extend(attempt.exchanges.iter().map(|exchange| &exchange.voter));
-        voters.remove(&attempt.candidate);
-
-        let mut alike: IndexMap<String, (usize, Vec<String>)> = IndexMap::new();
-        for voter in voters {
-            let (position, text) = match attempt.best_exchange(*voter) {
-                Some(exchange) => self.describe_exchange(attempt, exchange),
-                None => (attempt.start, "no request or answer is recorded".to_owned()),
-            };
-            alike.entry(text).or_insert((position, Vec::new())).1.push(voter.to_string());
-        }
-
-        let mut lines = Vec::new();
-        for (text, (position, names)) in alike {
-            let line = self.line(position, format!("{}: {text}", join_and(&names)));
-            lines.push(Line { is_detail: true, ..line });
-        }
-        lines
-    }
-
-    /// Says how far a request got, and returns the position of the record that shows it.
-    fn describe_exchange(&self, attempt: &Attempt, exchange: &Exchange) -> (usize, String) {
-        let Some((decided, is_granted)) = exchange.decision else {
-            let sent = exchange.sent.unwrap_or(attempt.start);
-            return match (exchange.received, self.describe_loss(sent, exchange.voter.into())) {
-                (Some(received), _) => {
-                    (received, "received the request, but did not answer".into())
-                }
-                (None, Some(loss)) => (sent, format!("the request {loss}")),
-                (None, None) => (sent, "no answer is recorded".to_owned()),
-            };
-        };
-        let decision =
-            if is_granted { "granted".to_owned() } else { self.describe_refusal(attempt, decided) };
-
-        let loss =
-            exchange.reply_sent.and_then(|sent| self.describe_loss(sent, attempt.candidate.into()));
-        let has_won = attempt.ending() == Some(Ending::Won);
-        let delivery = match (exchange.received, exchange.reply_received, loss) {
-            (_, _, Some(loss)) => format!("the reply {loss}"),
-            (Some(_), _, _) if exchange.reply_sent.is_none() => "no reply was sent".to_owned(),
-            (Some(request), _, _) if !has_won && !attempt.is_in_time(request) => {
-                "the request arrived after the attempt had ended".to_owned()
-            }
-            (_, Some(reply), _) if !has_won && !attempt.is_in_time(reply) => {
-                return (
-                    reply,
-                    format!("{decision}; the reply arrived after the attempt had ended"),
-                );
-            }
-            _ => return (decided, decision),
-        };
-        (decided, format!("{decision}; {delivery}"))
-    }
-
-    fn describe_refusal(&self, attempt: &Attempt, position: usize) -> String {
-        let record = &self.records[position];
-        let (Event::VoteReject { reason, .. } | Event::PreVoteReject { reason, .. }) = record.event
-        else {
-            return "refused".to_owned();
-        };
-        let voted_for = record.state.and_then(|state| state.voted_for);
-        let leader = record.state.and_then(|state| state.leader_id);
-        let reason = match reason {
-            None if self.header.is_from_kit() => {
-                return "refused without a valid reason".to_owned();
-            }
-            None => return "refused".to_owned(),
-            Some(RejectReason::HigherTerm) if attempt.is_pre_vote => {
-                "already in that term or a later one".to_owned()
-            }
-            Some(RejectReason::HigherTerm) => "already in a later term".to_owned(),
-            Some(RejectReason::OtherVote) => match voted_for {
-                Some(other) => format!("already voted for {other}"),
-                None => "already voted".to_owned(),
-            },
-            Some(RejectReason::LogBehind) => {
-                match (self.records[attempt.start].state, record.state) {
-                    (Some(own), Some(other)) => format!(
-                        "{}'s log {}, but the voter's {}",
-                        attempt.candidate,
-                        describe_log_end(&own),
-                        describe_log_end(&other)
-                    ),
-                    _ => format!("{}'s log is behind", attempt.candidate),
-                }
-            }
-            Some(RejectReason::LiveLeader) => match leader {
-                Some(leader) => format!("{leader} is still considered the leader"),
-                None => "a leader is still considered alive".to_owned(),
-            },
-            Some(RejectReason::NotVoter) => "not a voter".to_owned(),
-        };
-        format!("refused ({reason})")
-    }
-
-    /// Says what a server's election timer did from position `since` on.
-    fn describe_timer(&self, server: Server, since: usize) -> String {
-        let own = self.records[since..].iter().filter(|record| record.server() == Some(server));
-        let timeouts = own.filter(|record| matches!(record.event, Event::CoordFail { .. })).count();
-        if timeouts > 0 {
-            return format!(
-                "{server}'s election timer fired {}.",
-                pluralize(timeouts as u64, "time")
-            );
-        }
-        match self.last_timer_reset(server, since) {
-            Some(line) => format!("{server} recorded no election timeout: {}.", line.text),
-            None => format!("{server} recorded no election timeout."),
-        }
-    }
-
-    /// Describes the messages that have restarted a server's election timer since it last fired.
-    fn last_timer_reset(&self, server: Server, since: usize) -> Option<Line> {
-        let mut last = None;
-        let mut count = 0;
-        for (position, record) in self.records.iter().enumerate().skip(since).rev() {
-            match &record.event {
-                _ if record.server() != Some(server) => {}
-                Event::CoordFail { .. } | Event::Proposal { .. } | Event::CoordElected { .. } => {
-                    break;
-                }
-                Event::Recv { kind, from, armed, .. } if armed.contains(&Timer::Election) => {
-                    last.get_or_insert((position, kind.phrase(), from));
-                    count += 1;
-                }
-                _ => {}
-            }
-        }
-        let (position, message, sender) = last?;
-        let text = match count {
-            1 => format!("{message} from {sender} restarted its election timer"),
-            _ => format!(
-                "{count} messages in a row restarted its election timer, most recently {message} from {sender}"
-            ),
-        };
-        Some(self.line(position, text))
+/// Names a fold's attempts: `election for term 3`, `9 pre-votes for term 2`.
+fn name_attempts(fold: &Fold<'_>) -> String {
+    let noun = if fold.attempts[0].is_pre_vote { "pre-vote" } else { "election" };
+    let terms: Vec<Term> = fold.attempts.iter().map(|attempt| attempt.term).collect();
+    match fold.attempts.len() {
+        1 => format!("{noun} for {}", format_terms(&terms)),
+        count => format!("{count} {noun}s for {}", format_terms(&terms)),
     }
 }
 

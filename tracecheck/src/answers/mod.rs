@@ -10,9 +10,11 @@
 
 mod attempts;
 mod difference;
+mod election_timer;
 mod elections;
 pub(crate) mod fault_periods;
 mod operation;
+mod responses;
 mod summary;
 pub(crate) mod timeline;
 
@@ -28,6 +30,9 @@ use tracecheck_judge::wording::{escape_control, pluralize};
 use tracecheck_schema::{Event, GroupId, Header, Node, Op, Record, Server, Stamp};
 
 pub use difference::{Comparison, Difference, first_difference};
+
+/// Printed times are rounded down to a multiple of this.
+const PRINTED_RESOLUTION_NS: u64 = 100_000;
 
 /// The answer to one question.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -224,9 +229,15 @@ impl<'a> Inquiry<'a> {
         }
     }
 
-    /// Returns the time between two records, or 0 if a real clock was behind.
+    /// Returns the difference of two records' printed times, or 0 if a real clock was behind.
     fn elapsed(&self, from: usize, to: usize) -> u64 {
-        self.records[to].t_ns.saturating_sub(self.records[from].t_ns)
+        self.printed_time(to).saturating_sub(self.printed_time(from))
+    }
+
+    /// Returns the time of a record without the digits that are not printed.
+    fn printed_time(&self, position: usize) -> u64 {
+        let t_ns = self.records[position].t_ns;
+        if self.has_line_numbers { t_ns } else { t_ns - t_ns % PRINTED_RESOLUTION_NS }
     }
 
     fn format_duration(&self, ns: u64) -> String {
@@ -248,21 +259,39 @@ impl<'a> Inquiry<'a> {
         latest.map_or(&[], |(_, voters)| voters)
     }
 
+    /// Such a server does not record what it receives. A project's header also lists its servers as
+    /// scripted, but has no voters.
+    fn is_played_by_test(&self, server: Server) -> bool {
+        self.header.scripted.contains(&server) && !self.header.voters.is_empty()
+    }
+
     /// Says why the message sent at this position has not arrived, as the predicate of a sentence:
     /// `was lost (the link is cut)`. Returns `None` if it has arrived.
     fn describe_loss(&self, sent: usize, receiver: Node) -> Option<String> {
+        self.describe_losses(sent, receiver, 1)
+    }
+
+    /// Like `describe_loss`, for a sentence about `count` messages with the same outcome.
+    fn describe_losses(&self, sent: usize, receiver: Node, count: usize) -> Option<String> {
+        let (was, has) = if count == 1 { ("was", "has") } else { ("were", "have") };
         let loss = self.undelivered.get(&sent)?.map(|lost| &self.records[lost].event);
         if let Some(Event::Lost { why, .. }) = loss {
-            return Some(format!("was lost ({})", escape_control(why)));
+            // The simulator records a loss if the receiver has no handler, but that is not a fault.
+            let is_played = receiver.server().is_some_and(|server| self.is_played_by_test(server));
+            if is_played && why.starts_with("the node does not serve") {
+                return Some(format!("{was} not answered (the test plays this server)"));
+            }
+            return Some(format!("{was} lost ({})", escape_control(why)));
         }
+
         let fault = self.faults.iter().find(|period| {
             period.fault != Fault::Cut
                 && Node::from(period.server) == receiver
                 && (period.from..period.to.unwrap_or(usize::MAX)).contains(&sent)
         });
         Some(match fault {
-            Some(period) => format!("has no recorded arrival ({receiver} was {})", period.text),
-            None => "has no recorded arrival".to_owned(),
+            Some(period) => format!("{has} no recorded arrival ({receiver} was {})", period.text),
+            None => format!("{has} no recorded arrival"),
         })
     }
 }

@@ -8,6 +8,8 @@ use tracecheck_schema::{EntryId, Event, GroupId, Index, KvKind, KvOutcome, Node,
 
 /// The maximum length of a call or an outcome, in characters.
 const MAX_TEXT_CHARS: usize = 50;
+/// With more log entries, the conclusion only counts them.
+const MAX_DESCRIBED_ENTRIES: usize = 3;
 /// How many records back a server's role is looked for.
 const MAX_STATE_DISTANCE: usize = 10_000;
 
@@ -19,6 +21,16 @@ struct Entry {
     committed: Option<usize>,
 }
 
+/// A request, a forwarded request or a reply.
+struct Message {
+    position: usize,
+    from: Node,
+    to: Node,
+    kind: KvKind,
+    /// Why it has not arrived.
+    loss: Option<String>,
+}
+
 /// The steps of an operation.
 #[derive(Default)]
 struct Journey {
@@ -27,12 +39,11 @@ struct Journey {
     attempts: u64,
     /// A client may try several groups, each with its own log.
     entries: IndexMap<(Option<GroupId>, Index, Term), Entry>,
-    /// Whether the first execution of each entry succeeded.
-    executions: BTreeMap<(Option<GroupId>, Index), bool>,
+    /// The position of each entry's first execution, or `None` if the service refused it.
+    executions: BTreeMap<(Option<GroupId>, Index), Option<usize>>,
     /// Each server's last forward or result, whose message is the next that it sends.
     announced: BTreeMap<Node, usize>,
-    /// The last message that has not arrived.
-    last_loss: Option<String>,
+    messages: Vec<Message>,
 }
 
 impl Inquiry<'_> {
@@ -54,29 +65,87 @@ impl Inquiry<'_> {
         if journey.attempts > 1 {
             sentences.push(format!("Its client made {} attempts.", journey.attempts));
         }
-        let entries = std::mem::take(&mut journey.entries);
-        let mut fates: Vec<String> = entries
-            .iter()
-            .map(|((_, index, term), entry)| {
-                self.describe_fate(&mut journey, (*index, *term), entry)
-            })
-            .collect();
-        if fates.len() > 3 {
-            let committed = entries.values().filter(|entry| entry.committed.is_some()).count();
-            let verb = if committed == 1 { "was" } else { "were" };
-            fates =
-                vec![format!("Of its {} log entries, {committed} {verb} committed.", fates.len())];
-        } else if fates.is_empty() && self.is_write_in_raft(op) {
-            fates.push("No log entry is known to hold it.".to_owned());
-        }
-        sentences.extend(fates);
-        if !journey.executions.is_empty() && journey.executions.values().all(|is_ok| !is_ok) {
-            sentences.push("The service refused to execute it.".to_owned());
-        }
-        sentences.extend(journey.last_loss.take());
+        sentences.extend(describe_forwards(&journey.messages));
+        sentences.extend(self.describe_entries(&mut journey, op));
+        sentences.extend(self.describe_execution(&journey, op));
+        sentences.extend(self.describe_last_losses(&journey.messages));
 
         let lines = fold_repetitions(journey.steps.into_values());
         Some(Answer { title: self.name_operation(op), conclusion: sentences.join(" "), lines })
+    }
+
+    /// Says how each of an operation's entries ended, or counts them if there are many.
+    fn describe_entries(&self, journey: &mut Journey, op: Op) -> Vec<String> {
+        let entries = std::mem::take(&mut journey.entries);
+        if entries.is_empty() && self.is_write_in_raft(op) {
+            return vec!["No log entry is known to hold it.".to_owned()];
+        }
+
+        let mut fates = Vec::new();
+        for ((_, index, term), entry) in &entries {
+            fates.push(self.describe_fate(journey, (*index, *term), entry));
+        }
+        if fates.len() <= MAX_DESCRIBED_ENTRIES {
+            return fates;
+        }
+
+        let commits = match entries.values().filter(|entry| entry.committed.is_some()).count() {
+            0 => "no commit is recorded".to_owned(),
+            1 => "1 of these entries was committed".to_owned(),
+            count if count == entries.len() => "every entry was committed".to_owned(),
+            count => format!("{count} of these entries were committed"),
+        };
+        vec![format!("It was appended {} times, and {commits}.", entries.len())]
+    }
+
+    /// Says whether the operation was executed, unless its result already shows that.
+    fn describe_execution(&self, journey: &Journey, op: Op) -> Option<String> {
+        if journey.executions.is_empty() {
+            return None;
+        }
+        let Some(position) = journey.executions.values().flatten().min() else {
+            return Some("The service refused to execute it.".to_owned());
+        };
+
+        let (_, result) = self.extent(op);
+        if result.is_some_and(|(_, outcome)| outcome.is_ok()) {
+            return None;
+        }
+        let node = self.records[*position].at.node;
+        Some(format!("{node} executed it at {}.", self.time(*position)))
+    }
+
+    /// Finds the last message that has not arrived, and counts the losses among the messages of
+    /// that kind between the same nodes. Returns a sentence for each reason.
+    fn describe_last_losses(&self, messages: &[Message]) -> Vec<String> {
+        let Some(last) = messages.iter().rfind(|message| message.loss.is_some()) else {
+            return Vec::new();
+        };
+        let Message { from, to, kind, .. } = *last;
+
+        let mut total = 0;
+        let mut by_reason: IndexMap<&String, Vec<usize>> = IndexMap::new();
+        for message in messages.iter().filter(|it| (it.from, it.to, it.kind) == (from, to, kind)) {
+            total += 1;
+            if let Some(loss) = &message.loss {
+                by_reason.entry(loss).or_default().push(message.position);
+            }
+        }
+
+        let (noun, nouns) =
+            if kind.is_reply() { ("reply", "replies") } else { ("request", "requests") };
+        let mut sentences = Vec::new();
+        for positions in by_reason.values() {
+            let subject = match positions.len() {
+                _ if total == 1 => format!("The {noun}"),
+                2 if total == 2 => format!("Both {nouns}"),
+                count if count == total => format!("All {total} {nouns}"),
+                count => format!("{count} of the {total} {nouns}"),
+            };
+            let loss = self.describe_losses(positions[0], to, positions.len());
+            sentences.extend(loss.map(|loss| format!("{subject} from {from} to {to} {loss}.")));
+        }
+        sentences
     }
 
     /// Returns the ID and the call: `c1/2 put a = "1"`.
@@ -195,11 +264,11 @@ impl Inquiry<'_> {
         if let Some(loss) = &loss {
             let noun = if kind.is_reply() { "reply" } else { "request" };
             text += &format!("; the {noun} {loss}");
-            journey.last_loss = Some(format!("A {noun} from {node} to {to} {loss}."));
         }
         let is_detail = kind != KvKind::Request;
         let line = Line { is_detail, is_setback: loss.is_some(), ..self.line(position, text) };
         journey.steps.insert(position, line);
+        journey.messages.push(Message { position, from: node, to, kind, loss });
     }
 
     /// Returns the role of a record's server, to follow its name: `, a follower in term 2,`.
@@ -219,42 +288,63 @@ impl Inquiry<'_> {
         }
     }
 
+    /// Adds the first write, commit and execution of each entry that holds the operation.
     fn follow_entry(&self, journey: &mut Journey, op: Op, position: usize) {
-        let record = &self.records[position];
-        let node = record.at.node;
-        let group = self.group(node);
-        match &record.event {
+        match &self.records[position].event {
             Event::LogWrite { entries, .. } => {
                 for EntryId(index, term, digest) in entries {
-                    if self.subjects.op_in_entry(*digest) != Some(op) {
-                        continue;
+                    if self.subjects.op_in_entry(*digest) == Some(op) {
+                        self.follow_write(journey, position, *index, *term);
                     }
-                    let entry = journey.entries.entry((group, *index, *term)).or_default();
-                    if entry.writes.is_empty() {
-                        let text = format!("{node} appends it as entry {index} of term {term}");
-                        journey.add_detail(position, self.line(position, text));
-                    }
-                    let entry = &mut journey.entries[&(group, *index, *term)];
-                    entry.writes.entry(node).or_insert(position);
                 }
             }
             Event::CoordCommit { index, entry_term, .. }
             | Event::ServerCommit { index, entry_term, .. } => {
-                let entry = journey.entries.entry((group, *index, *entry_term)).or_default();
-                if *entry.committed.get_or_insert(position) == position {
-                    let text = format!("{node} commits entry {index}");
-                    journey.add_detail(position, self.line(position, text));
-                }
+                self.follow_commit(journey, position, *index, *entry_term);
             }
-            Event::Executed { index, outcome, .. }
-                if !journey.executions.contains_key(&(group, *index)) =>
-            {
-                journey.executions.insert((group, *index), outcome.is_ok());
-                let text = format!("{node} executes entry {index}: {}", shorten(outcome));
-                journey.add_detail(position, self.line(position, text));
+            Event::Executed { index, outcome, .. } => {
+                self.follow_execution(journey, position, *index, outcome);
             }
             _ => {}
         }
+    }
+
+    fn follow_write(&self, journey: &mut Journey, position: usize, index: Index, term: Term) {
+        let node = self.records[position].at.node;
+        let entry = journey.entries.entry((self.group(node), index, term)).or_default();
+        let is_first = entry.writes.is_empty();
+        entry.writes.entry(node).or_insert(position);
+        if is_first {
+            let text = format!("{node} appends it as entry {index} of term {term}");
+            journey.add_detail(position, self.line(position, text));
+        }
+    }
+
+    fn follow_commit(&self, journey: &mut Journey, position: usize, index: Index, term: Term) {
+        let node = self.records[position].at.node;
+        let entry = journey.entries.entry((self.group(node), index, term)).or_default();
+        if entry.committed.is_none() {
+            entry.committed = Some(position);
+            let text = format!("{node} commits entry {index}");
+            journey.add_detail(position, self.line(position, text));
+        }
+    }
+
+    fn follow_execution(
+        &self,
+        journey: &mut Journey,
+        position: usize,
+        index: Index,
+        outcome: &KvOutcome,
+    ) {
+        let node = self.records[position].at.node;
+        let key = (self.group(node), index);
+        if journey.executions.contains_key(&key) {
+            return;
+        }
+        journey.executions.insert(key, outcome.is_ok().then_some(position));
+        let text = format!("{node} executes entry {index}: {}", shorten(outcome));
+        journey.add_detail(position, self.line(position, text));
     }
 
     /// Adds the overwrites of an entry to the journey, and says how the entry ended.
@@ -333,6 +423,23 @@ impl Journey {
     fn add_detail(&mut self, position: usize, line: Line) {
         self.steps.entry(position).or_insert(Line { is_detail: true, ..line });
     }
+}
+
+/// Counts the forwarded requests: `It was forwarded 4 times from s2 to s1 and from s2 to s3.`
+fn describe_forwards(messages: &[Message]) -> Option<String> {
+    let mut counts: IndexMap<(Node, Node), u64> = IndexMap::new();
+    for message in messages.iter().filter(|message| message.kind == KvKind::Forward) {
+        *counts.entry((message.from, message.to)).or_default() += 1;
+    }
+
+    let mut routes = Vec::new();
+    for ((from, to), count) in counts {
+        routes.push(match count {
+            1 => format!("from {from} to {to}"),
+            _ => format!("{count} times from {from} to {to}"),
+        });
+    }
+    (!routes.is_empty()).then(|| format!("It was forwarded {}.", join_and(&routes)))
 }
 
 /// Merges consecutive lines with the same text.

@@ -60,6 +60,8 @@ pub(crate) fn the_summary_comes_first_and_leads_to_events() {
         browser.press_key(key);
     }
     assert_shows(&mut browser, "#caption", "c4/1 put a = \"0\" → no result");
+    assert_eq!(browser.eval("styleOf(period.bar)[1]"), false, "it is filled like a leader's bar");
+    assert_eq!(browser.eval("formatInterval(0, 312190000)"), "312.1 ms");
     browser.press_key("Enter");
     assert_shows(&mut browser, EVENT, "c4 invokes c4/1");
 }
@@ -76,6 +78,12 @@ pub(crate) fn a_page_says_why_a_server_did_not_become_the_leader() {
     // A message has no row until an answer leads to it.
     click_line(&mut browser, "#answer", "s3: the request was lost");
     assert!(rows(&mut browser).contains(&"s2 → s3 VoteRequest t2".to_owned()));
+
+    // A run can fail without violating a rule.
+    browser.eval(
+        "showViolation({ rule: 'run', sentence: 'No leader.', witnesses: [[0, 's1#1', 'starts']] })",
+    );
+    assert_eq!(browser.text("#story h2"), "Events that show the failure");
 }
 
 pub(crate) fn a_page_says_what_happened_to_a_put() {

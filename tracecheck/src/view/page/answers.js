@@ -80,9 +80,14 @@ function toggleAnchor() {
   refresh();
 }
 
-function formatInterval(ns) {
-  if (data.lines) return plural(ns, "line");
-  return ns < 1e9 ? `${(ns / 1e6).toFixed(ns < 1e6 ? 3 : 1)} ms` : `${(ns / 1e9).toFixed(3)} s`;
+/** Formats the difference of two times as they are printed, which is in steps of 0.1 ms. */
+function formatInterval(start, end) {
+  if (data.lines) return plural(end - start, "line");
+  const steps = Math.floor(end / 1e5) - Math.floor(start / 1e5);
+  if (steps >= 1e4) return `${(steps / 1e4).toFixed(4)} s`;
+  // On a real network, many intervals are only a few steps long.
+  const exact = end > start && end - start < 1e6 ? ` (${Math.round((end - start) / 1e3)} µs)` : "";
+  return `${(steps / 10).toFixed(1)} ms${exact}`;
 }
 
 /** Shows the time between the anchor and the cursor. */
@@ -94,7 +99,7 @@ function showInterval() {
     fill(panel, make("p", {}, `Select another event to see its time since ${stamp(anchor)}.`));
   } else {
     const [first, second] = [anchor, sight.cursor].sort((a, b) => time[a] - time[b] || a - b);
-    const length = formatInterval(time[second] - time[first]);
+    const length = formatInterval(time[first], time[second]);
     fill(panel, make("h2", {}, `${length} between ${stamp(first)} and ${stamp(second)}`),
       eventButton(first, "from"), eventButton(second, "to"));
   }

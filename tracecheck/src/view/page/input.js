@@ -3,14 +3,14 @@
 const KEYS = [
   ["↑ ↓", "previous or next event", { ArrowUp: () => move(-1), ArrowDown: () => move(1), k: () => move(-1), j: () => move(1) }],
   ["← →", "previous or next event in this lane", { ArrowLeft: () => moveInLane(-1), ArrowRight: () => moveInLane(1) }],
-  ["n  p", "next or previous event that shows the violation", { n: () => nextWitness(1), p: () => nextWitness(-1) }],
+  ["n  p", "next or previous event that shows the violation or failure", { n: () => nextWitness(1), p: () => nextWitness(-1) }],
   ["c  e", "cause or first effect of the event", {
     c: () => choose(cause[sight.cursor] >= 0 ? cause[sight.cursor] : cause[step[sight.cursor]]), e: () => choose(effectsOf(sight.cursor)[0] ?? effectsOfStep(sight.cursor)[0] ?? -1),
   }],
   ["s", "summary; on its time axis, the arrow keys select a bar and Enter opens it", { s: () => setMode("summary") }],
   ["a", "what happened to the event's operation, or in its server's elections", { a: () => count && ask(subjectOf(sight.cursor) || nodes[node[sight.cursor]]) }],
   ["m", "measure the time from this event; or Shift+click a second event", { m: toggleAnchor }],
-  ["1 2 3", "events that led to the violation, all events, or every record", {
+  ["1 2 3", "Story (the events that led to the violation or failure), Events, or Every record", {
     1: () => setMode("story"), 2: () => setMode("events"), 3: () => setMode("all"),
   }],
   ["+ − 0", "zoom in, zoom out, or show the whole run", { "+": () => zoom(1.4), "=": () => zoom(1.4), "-": () => zoom(1 / 1.4), 0: () => zoom(0) }],
@@ -26,11 +26,11 @@ const LEGEND = [
   ["Row", "an event, drawn below everything that led to it; + 30 ms means that nothing happened for 30 ms"],
   ["Line", "a server, in the colour of its term: thick for a leader, dashed for a candidate"],
   ["t3", "the server's term changed to 3"],
-  ["❶", "an event that shows the violation"],
+  ["❶", "an event that shows the violation or failure"],
   ["Client", "the line is thick while an operation is pending"],
   ["Arrow", "a message; one that ends in a cross, just before its receiver, did not arrive. A call of your own protocol has its method in italics"],
   ["Hatching", "diagonal: the server is down; horizontal: paused; dashed line: links are cut"],
-  ["Faded", "events that cannot have led to the violation"],
+  ["Faded", "events that cannot have led to the violation or failure"],
 ];
 
 function move(direction) { choose(neighbour(sight.cursor, direction)); }
@@ -157,7 +157,7 @@ function showFilters() {
     make("fieldset", {}, make("legend", {}, "Only"), selection("term", terms, "term"), selection("key", keys, "key"), selection("client", clients, "client"),
       selection("shard", isSharded ? SHARDS : [], "shard")),
     broken ? make("fieldset", {}, make("legend", {}, "Display"),
-      make("label", {}, fade, " fade events that cannot have led to the violation")) : null,
+      make("label", {}, fade, " fade events that cannot have led to the violation or failure")) : null,
     make("button", { onclick: clearFilters }, "Clear filters"));
 }
 

@@ -42,8 +42,8 @@ function showHiddenCounts({ legible, arrows }) {
   if (data.cut) parts.push(data.cut);
   if (passed < count) parts.push(`${plural(count - passed, "event")} hidden by the filter`);
   if (passed > shownEvents) {
-    parts.push(chosen.mode === "story" ? `showing the ${number(shownEvents)} of ${plural(passed, "event")} that led to the violation`
-      : `${plural(passed - shownEvents, "heartbeat and message record")} hidden (press 3 to show them)`);
+    parts.push(chosen.mode === "story" ? `showing the ${number(shownEvents)} of ${plural(passed, "event")} that led to the ${problemName()}`
+      : `${plural(passed - shownEvents, "heartbeat and message record")} hidden (“Every record” shows them)`);
   }
   if (!arrows.drawn) parts.push("too many messages to draw arrows; zoom in (+)");
   else if (!legible) parts.push("no labels at this zoom level; zoom in (+)");

@@ -27,6 +27,9 @@ function showVerdict() {
     make("p", { title: data.file }, `${data.file.split(/[\\/]/).pop()}, ${plural(count, "event")}`));
 }
 
+/** Names what the witnesses show. A run can fail although no rule was violated. */
+function problemName() { return broken?.rule === "run" ? "failure" : "violation"; }
+
 function showStory() {
   if (!broken || !broken.witnesses.length) return fill(byId("story"));
   const item = ([i, name, note], place) => make("li", {}, make("button", {
@@ -34,7 +37,7 @@ function showStory() {
   }, make("b", { className: "badge" }, String(place + 1)), make("span", {},
     make("span", { className: "when" }, i === null ? "not shown" : seconds(time[i])),
     make("b", {}, i === null ? name : `${nodes[node[i]]} ${phrase(i)}`), make("span", { className: "why" }, ...prose(note)))));
-  fill(byId("story"), make("h2", {}, "Events that show the violation"),
+  fill(byId("story"), make("h2", {}, `Events that show the ${problemName()}`),
     make("ol", {}, ...broken.witnesses.map(item)));
 }
 

@@ -114,8 +114,12 @@ function styleOf(bar) {
   if (bar.kind === "fault") return [colours.band, false];
   if (bar.kind === "noLeader") return [colours.bad, false];
   if (counterexample.size) return [colours.faint, false];
-  return bar.kind === "succeeded" ? [colours.accent, false] : [bar.kind === "failed" ? colours.soft : colours.band, true];
+  if (bar.kind === "succeeded") return [colours.accent, false];
+  // Every hue belongs to some term, so the other operations are grey.
+  return bar.kind === "failed" ? [colours.soft, true] : [colours.text, false];
 }
+
+function hasUnknownOutcome(bar) { return bar.kind === "unknown" || bar.kind === "pending"; }
 
 function drawBar(bar, y, tall) {
   const left = Math.max(namesWidth, timeToX(bar.start));
@@ -129,6 +133,7 @@ function drawBar(bar, y, tall) {
   brush.globalAlpha = 1;
   brush.strokeStyle = bar === period.bar ? colours.text : colour;
   brush.lineWidth = bar === period.bar ? 3 : 1;
+  brush.setLineDash(hasUnknownOutcome(bar) ? [4, 3] : []);
   brush.strokeRect(left + 0.5, y + 0.5, width - 1, tall - 1);
   if (width < 24 || tall < 10) return;
 
@@ -154,7 +159,7 @@ function selectBar(bar) {
   period.bar = bar;
   const start = data.lines ? `line ${bar.start}` : `${seconds(bar.start)} s`;
   const name = bar.kind === "fault" ? `${bar.row}: ` : "";
-  byId("caption").textContent = `${name}${bar.label}, from ${start} for ${formatInterval(bar.end - bar.start)}`;
+  byId("caption").textContent = `${name}${bar.label}, from ${start} for ${formatInterval(bar.start, bar.end)}`;
   refresh();
 }
 
