@@ -151,7 +151,7 @@ fn a_request_without_an_answer_shows_what_stranded_it() {
 }
 
 fn a_missing_leader_is_explained() {
-    let causes = ["s2, 2 elections for terms 2–3", "s1, s2 and s3 did not ask for votes"];
+    let causes = ["In 2 elections for terms 2–3", "s1, s2 and s3 did not ask for votes"];
     for (report, cause) in both_reports("lab2a_02_leaderless").into_iter().zip(causes) {
         for part in ["election There has been no leader since", cause, "tracecheck elections"] {
             assert_contains(&join_lines(&report), part);
