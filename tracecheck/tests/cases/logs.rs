@@ -68,6 +68,9 @@ fn leader_completeness() -> Cases {
         with_commit().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)])
             .commit(2, 2, &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)]).election(3, 1, 3).end()
     };
+    let with_later_write = |entry: Entry| {
+        replicated().restart(2, without_vote).election(3, 2, 2).write(3, &[entry]).commit(1, 1, &TWO_ENTRIES[..1]).end()
+    };
     Cases::of("L6")
         .fail("elected without a committed entry", with_commit().restart(2, without_vote).election(3, 2, 2).end(),
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
@@ -77,6 +80,16 @@ fn leader_completeness() -> Cases {
             replicated().restart(2, without_vote).election(3, 2, 2).commit(1, 1, &TWO_ENTRIES[..1]).end(),
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
              1: its log has no entry 1.",
+            &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
+        .fail("committed after the election, when the leader has obtained the entry",
+            with_later_write((1, 1, 0)),
+            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
+             1: its log had no entry 1 at that time.",
+            &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
+        .fail("committed after the election, when the leader has appended its own entry",
+            with_later_write((1, 2, 0)),
+            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
+             1: its entry 1 has term 2.",
             &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
         .pass("elected with all committed entries", valid_script(), 2)
         .pass("committed after the election, when the leader had it", with_late_commit().end(), 2)

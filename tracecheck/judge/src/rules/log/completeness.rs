@@ -176,7 +176,11 @@ fn report_missing_entry(
             format!("its entry {index} has term {}", slot.term)
         }
         EntryLookup::PastEnd => format!("its log has no entry {index}"),
-        _ => "it has a different operation there".to_owned(),
+        EntryLookup::Entry(slot) if slot.operation != commit.operation => {
+            "it has a different operation there".to_owned()
+        }
+        // The server has obtained the entry since its election.
+        _ => format!("its log had no entry {index} at that time"),
     };
 
     let failure = Failure::new(
