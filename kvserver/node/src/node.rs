@@ -47,14 +47,14 @@ impl Handle {
         client: Client,
         request: NodeRpcRequest,
     ) -> Result<NodeRpcResponse, RpcError> {
-        let (sender, receiver) = oneshot::channel();
+        let (reply_sender, receiver) = oneshot::channel();
         let stopped_error = || {
             RpcError::Server(ServerError::new(
                 ErrorKind::NotConnected,
                 "the server has stopped".into(),
             ))
         };
-        self.0.send((client, request, sender)).map_err(|_| stopped_error())?;
+        self.0.send(LocalRequest { client, request, reply_sender }).map_err(|_| stopped_error())?;
         receiver.await.map_err(|_| stopped_error())
     }
 }
@@ -88,20 +88,17 @@ impl ServerThread {
         let name = settings.me.to_string();
         let metrics = Arc::<Metrics>::default();
         let thread_metrics = metrics.clone();
-        let run = move || {
+        let thread = std::thread::Builder::new().name(name).spawn(move || {
             let requests = Rc::new(Mutex::new(requests));
-            run(
-                &settings,
-                thread_metrics,
-                Channels { requests, sockets, etcd: etcd_sockets, stop_receiver: stopped },
-                &startup_sender,
-            )
-        };
-        let thread = std::thread::Builder::new().name(name).spawn(run);
+            let channels =
+                Channels { requests, sockets, etcd: etcd_sockets, stop_receiver: stopped };
+            run(&settings, thread_metrics, channels, &startup_sender)
+        });
         let thread = thread.map_err(|error| {
             StartError::Other(format!("cannot start the server's thread: {error}"))
         })?;
 
+        // Wait until the server listens. If the channel closes instead, the thread has panicked.
         match startup_receiver.recv() {
             Ok(Ok(address)) => Ok(ServerThread {
                 handle: Handle(handle),

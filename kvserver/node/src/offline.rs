@@ -18,7 +18,10 @@ use std::pin::pin;
 /// # Errors
 /// Returns an error in the same cases as [`recover`].
 pub fn last_entry(settings: &Settings) -> Result<(Term, Index), StartError> {
-    let log = in_directory(settings, async |dir| Ok(open(dir, settings)?.0.load().log))?;
+    let log = in_directory(settings, async |dir| {
+        let (mut wal, _) = open(dir, settings)?;
+        Ok(wal.load().log)
+    })?;
     Ok((log.last_term(), log.last_index()))
 }
 
@@ -54,15 +57,18 @@ pub fn adopt(settings: &Settings) -> Result<(), StartError> {
     in_directory(settings, async |dir| dir.adopt(settings))
 }
 
+/// Runs `work` in the data directory, and then gives all files to the directory's owner.
 fn in_directory<T>(
     settings: &Settings,
     work: impl AsyncFnOnce(&DataDir) -> Result<T, StartError>,
 ) -> Result<T, StartError> {
     let dir = DataDir::real(&settings.data);
     let mut work = pin!(work(&dir));
-    // Only waiting for the log's thread takes a runtime.
-    let result = (&mut work).now_or_never().map_or_else(|| labrpc::real::run(work), Ok);
-    let result = result.map_err(failed_to("write the log"))??;
+    // Poll the work once without a runtime. It needs one only if it waits for the log's thread.
+    let result = match (&mut work).now_or_never() {
+        Some(result) => result?,
+        None => labrpc::real::run(work).map_err(failed_to("write the log"))??,
+    };
     chown_to_dir_owner(&settings.data)
         .map_err(failed_to("change the files' owner to match the data directory"))?;
     Ok(result)

@@ -9,6 +9,7 @@ use kv_store::{Answer, Command, Done, Keys, Operation, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome};
 use std::borrow::Cow;
 
+/// Writes one line of the audit log.
 fn write(client: &Client, user: &str, action: &str, result: &str) {
     let from = client.address.map_or_else(|| "local".to_owned(), |address| address.to_string());
     tracing::info!(target: "audit", user, from, action, result, "audit");
@@ -30,6 +31,7 @@ fn reason(error: &impl ToString) -> String {
     error.to_string().split(". ").next().unwrap_or_default().to_owned()
 }
 
+/// Records the result of an administrative request.
 pub(super) fn record<T>(
     client: &Client,
     caller: &Caller,
@@ -110,6 +112,8 @@ pub(super) fn record_denial(
     write(client, &caller_name(client, caller), &action, &reason(&error));
 }
 
+/// Records the outcome of a key/value write, unless it is a failed compare-and-swap or a refused
+/// append, which changed nothing.
 pub(super) fn record_outcome(
     client: &Client,
     caller: &Caller,
@@ -126,6 +130,7 @@ pub(super) fn record_outcome(
     write(client, &caller_name(client, caller), action, &result);
 }
 
+/// Records the result of a command, unless it succeeded and only read.
 pub(super) fn record_command(
     client: &Client,
     caller: &Caller,

@@ -45,7 +45,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(60);
 /// The number of wrong passwords that are remembered for one user and address.
 const MAX_WRONG_PASSWORDS: usize = 32;
 
-/// Stands for a name, a password and the hash that it was compared with.
+/// A keyed hash of a name, a password and the stored hash that it was compared with.
 type Fingerprint = [u8; 32];
 
 #[derive(Clone, Copy)]
@@ -61,6 +61,24 @@ struct Attempts {
     /// The last correct password. HTTP clients send their password with every request.
     verified_password: Cell<Option<Fingerprint>>,
     wrong_passwords: RefCell<VecDeque<Fingerprint>>,
+}
+
+impl Attempts {
+    fn is_known_wrong(&self, fingerprint: &Fingerprint) -> bool {
+        self.wrong_passwords.borrow().contains(fingerprint)
+    }
+
+    fn remember_wrong(&self, fingerprint: Fingerprint) {
+        let mut wrong_passwords = self.wrong_passwords.borrow_mut();
+        wrong_passwords.push_front(fingerprint);
+        wrong_passwords.truncate(MAX_WRONG_PASSWORDS);
+    }
+}
+
+/// Rejects a password that has been rejected before, after a fixed pause.
+async fn reject_repetition() -> AuthError {
+    sleep(INITIAL_BACKOFF).await;
+    AuthError::LoginFailed
 }
 
 /// A name and a password to verify.
@@ -85,20 +103,26 @@ impl Claim {
             }
         };
 
-        let colons = login_text
-            .match_indices(':')
-            .map(|(colon, _)| colon)
-            .filter(|colon| *colon >= name.len());
-        let claims: Vec<Claim> = colons
-            .filter(|colon| auth.users.contains_key(&login_text[..*colon]))
-            .map(claim_at)
-            .collect();
-        if claims.is_empty() { vec![claim_at(name.len())] } else { claims }
+        let mut claims = Vec::new();
+        for (colon, _) in login_text.match_indices(':') {
+            if colon >= name.len() && auth.users.contains_key(&login_text[..colon]) {
+                claims.push(claim_at(colon));
+            }
+        }
+        if claims.is_empty() {
+            claims.push(claim_at(name.len()));
+        }
+        claims
     }
 }
 
-/// The address, and the name of an existing user. All other names share `None`.
-type Source = (Option<IpAddr>, Option<String>);
+/// Where attempts come from, and for which user.
+#[derive(PartialEq, Eq, Hash)]
+struct Source {
+    address: Option<IpAddr>,
+    /// The name of an existing user. All other names share `None`.
+    user: Option<String>,
+}
 
 /// The login state of one server.
 pub(crate) struct Logins {
@@ -123,6 +147,16 @@ fn hash(password: &str) -> Secret<Bytes> {
     let parts =
         bcrypt::hash_with_salt(password, BCRYPT_COST, random_bytes()).expect("the cost is valid");
     Secret(parts.format_for_version(bcrypt::Version::TwoA).as_str().into())
+}
+
+/// Compares a password with a user's hash. Without a user, it hashes the password anyway, so that
+/// an unknown name takes as long as a wrong password.
+fn is_correct(password: &str, stored_hash: Option<Bytes>) -> bool {
+    let Some(stored_hash) = stored_hash else {
+        std::hint::black_box(hash(password));
+        return false;
+    };
+    bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash)).unwrap_or(false)
 }
 
 impl Logins {
@@ -168,57 +202,44 @@ impl Logins {
         claim: &Claim,
     ) -> Result<Caller, AuthError> {
         let Claim { name, password, user } = claim;
-        let stored_hash = user
-            .as_ref()
-            .map(|user| user.password.clone().ok_or(AuthError::NoPassword))
-            .transpose()?;
-        let stored_hash = stored_hash.map(|Secret(hash)| hash);
-
-        let attempts = self.attempts((address, user.is_some().then(|| name.clone())));
+        let stored_hash = match user {
+            Some(User { password: Some(Secret(hash)), .. }) => Some(hash.clone()),
+            Some(_) => return Err(AuthError::NoPassword),
+            None => None,
+        };
+        let known_name = if user.is_some() { Some(name.clone()) } else { None };
+        let attempts = self.attempts(Source { address, user: known_name });
         let fingerprint =
             HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
-        let is_repeated = || attempts.wrong_passwords.borrow().contains(&fingerprint);
 
-        let attempt_guard = if is_repeated() {
-            None
-        } else {
-            Some(
-                timeout(MAX_WAIT, attempts.attempt_lock.lock())
-                    .await
-                    .map_err(|_| AuthError::TooManyAttempts)?,
-            )
-        };
-        // The attempt before this one may have had the same password.
-        let Some(_attempt_guard) = attempt_guard.filter(|_| !is_repeated()) else {
-            sleep(INITIAL_BACKOFF).await;
-            return Err(AuthError::LoginFailed);
-        };
+        // Wait for earlier attempts, unless this password is known to be wrong. Check again
+        // afterwards, because one of them may have had the same password.
+        if attempts.is_known_wrong(&fingerprint) {
+            return Err(reject_repetition().await);
+        }
+        let lock = timeout(MAX_WAIT, attempts.attempt_lock.lock());
+        let attempt_guard = lock.await.map_err(|_| AuthError::TooManyAttempts)?;
+        if attempts.is_known_wrong(&fingerprint) {
+            drop(attempt_guard);
+            return Err(reject_repetition().await);
+        }
 
+        // Pause after recent failures. Each further one doubles the pause.
         let previous = attempts.failures.get();
         let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
         if let Some(doublings) = count.checked_sub(FAILURES_BEFORE_BACKOFF + 1) {
-            sleep_until(
-                previous.last + MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16))),
-            )
-            .await;
+            let backoff = MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16)));
+            sleep_until(previous.last + backoff).await;
         }
 
-        // The failure is counted first, because the client may hang up instead of waiting for it.
+        // Count a failure before checking the password, because the client may hang up instead of
+        // waiting for the result.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
         if attempts.verified_password.get() != Some(fingerprint) {
             let password = password.clone();
-            let is_match = self.run_off_thread(move || match stored_hash {
-                Some(stored_hash) => {
-                    bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash))
-                        .unwrap_or(false)
-                }
-                // An unknown user takes as long as a wrong password.
-                None => std::hint::black_box(hash(&password)).0.is_empty(),
-            });
-            if is_match.await != Some(true) {
-                let mut wrong_passwords = attempts.wrong_passwords.borrow_mut();
-                wrong_passwords.push_front(fingerprint);
-                wrong_passwords.truncate(MAX_WRONG_PASSWORDS);
+            let check = self.run_off_thread(move || is_correct(&password, stored_hash));
+            if check.await != Some(true) {
+                attempts.remember_wrong(fingerprint);
                 return Err(AuthError::LoginFailed);
             }
             attempts.verified_password.set(Some(fingerprint));

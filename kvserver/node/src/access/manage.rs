@@ -25,8 +25,9 @@ fn check_name(name: &str) -> Result<(), NodeError> {
 }
 
 impl Session {
+    /// Handles a request about users, roles or the client's own login.
     pub(super) async fn manage(&self, request: AuthRequest) -> Result<AuthResponse, NodeError> {
-        let logins = &self.logins;
+        // Authorize the caller. Only `WhoAmI` may be answered from a stale state.
         let requirement = match request {
             AuthRequest::WhoAmI | AuthRequest::Login | AuthRequest::Overview => Requirement::Login,
             _ => Requirement::Root,
@@ -44,33 +45,13 @@ impl Session {
             check_name(name)?;
         }
 
+        // Answer the requests that change nothing. Turn the others into changes for the log, with
+        // hashes instead of passwords.
+        let logins = &self.logins;
         let change = match request {
-            AuthRequest::WhoAmI => {
-                return Ok(AuthResponse::Caller(
-                    caller.name().filter(|_| self.is_auth_enabled()).map(str::to_owned),
-                ));
-            }
-            AuthRequest::Login if !self.is_auth_enabled() => {
-                return Err(AuthError::NotEnabled.into());
-            }
-            // A token that could be exchanged for a new one would never expire.
-            AuthRequest::Login
-                if !matches!(self.client.credentials, Some(Credentials::Password(..))) =>
-            {
-                return Err(NodeError::Invalid(
-                    "cannot create a token: specify a user name and a password".to_owned(),
-                ));
-            }
-            AuthRequest::Login => {
-                let token = self.with_store(|store| logins.issue_token(store.auth(), &caller));
-                return Ok(AuthResponse::Token(token.unwrap_or_default()));
-            }
-            AuthRequest::Overview => {
-                let user_filter =
-                    self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
-                let overview = self.with_store(|store| overview(store.auth(), user_filter));
-                return Ok(AuthResponse::Overview(overview.unwrap_or_default()));
-            }
+            AuthRequest::WhoAmI => return Ok(self.who_am_i(&caller)),
+            AuthRequest::Login => return self.log_in(&caller),
+            AuthRequest::Overview => return Ok(self.overview_for(&caller)),
             AuthRequest::Enable | AuthRequest::Change(AuthChange::Enable { .. }) => {
                 AuthChange::Enable { token_key: secrets::token_key() }
             }
@@ -84,28 +65,65 @@ impl Session {
             AuthRequest::Change(change) => change,
         };
 
+        // Execute the change, and record it in the audit log.
         let action = audit::describe_change(&change);
-        let request = self.node.router.execute_as(&caller, Command::Auth(change));
-        let result = self.normalize_auth_error(
-            audit::unless_cancelled(&self.client, &caller, Some(&action), request).await,
-        );
+        let write = self.node.router.execute_as(&caller, Command::Auth(change));
+        let result = audit::unless_cancelled(&self.client, &caller, Some(&action), write).await;
+        let result = self.normalize_auth_error(result);
         audit::record(&self.client, &caller, &action, &result);
         result.map(|_| AuthResponse::Done)
     }
+
+    fn who_am_i(&self, caller: &Caller) -> AuthResponse {
+        let name = if self.is_auth_enabled() { caller.name() } else { None };
+        AuthResponse::Caller(name.map(str::to_owned))
+    }
+
+    /// Issues a token to a caller whose password has been verified.
+    fn log_in(&self, caller: &Caller) -> Result<AuthResponse, NodeError> {
+        if !self.is_auth_enabled() {
+            return Err(AuthError::NotEnabled.into());
+        }
+        // A token that could be exchanged for a new one would never expire.
+        if !matches!(self.client.credentials, Some(Credentials::Password(..))) {
+            return Err(NodeError::Invalid(
+                "cannot create a token: specify a user name and a password".to_owned(),
+            ));
+        }
+        let token = self.with_store(|store| self.logins.issue_token(store.auth(), caller));
+        Ok(AuthResponse::Token(token.unwrap_or_default()))
+    }
+
+    /// Lists all users and roles for an administrator, and only their own for other callers.
+    fn overview_for(&self, caller: &Caller) -> AuthResponse {
+        let overview = if self.permits(caller, Requirement::Root).is_ok() {
+            self.with_store(|store| full_overview(store.auth()))
+        } else {
+            self.with_store(|store| own_overview(store.auth(), caller))
+        };
+        AuthResponse::Overview(overview.unwrap_or_default())
+    }
 }
 
-/// Returns all users and roles, or only those of `user_filter`.
-fn overview(auth: &Auth, user_filter: Option<&Caller>) -> Overview {
-    let info = |(name, user): (&String, &User)| {
-        (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
-    };
-    let enabled = auth.enabled;
-    let Some(caller) = user_filter else {
-        let users = auth.users.iter().map(info).collect();
-        return Overview { enabled, users, roles: auth.roles.clone() };
-    };
-    let user = caller.name().and_then(|name| auth.users.get_key_value(name));
-    let roles = user.iter().flat_map(|(_, user)| &user.roles);
-    let roles = roles.filter_map(|role| Some((role.clone(), auth.roles.get(role)?.clone())));
-    Overview { enabled, users: user.map(info).into_iter().collect(), roles: roles.collect() }
+fn user_info(user: &User) -> UserInfo {
+    UserInfo { roles: user.roles.clone(), password: user.password.is_some() }
+}
+
+fn full_overview(auth: &Auth) -> Overview {
+    let users = auth.users.iter().map(|(name, user)| (name.clone(), user_info(user))).collect();
+    Overview { enabled: auth.enabled, users, roles: auth.roles.clone() }
+}
+
+fn own_overview(auth: &Auth, caller: &Caller) -> Overview {
+    let mut overview = Overview { enabled: auth.enabled, ..Overview::default() };
+    let Some(name) = caller.name() else { return overview };
+    let Some(user) = auth.users.get(name) else { return overview };
+
+    overview.users.insert(name.to_owned(), user_info(user));
+    for role in &user.roles {
+        if let Some(permissions) = auth.roles.get(role) {
+            overview.roles.insert(role.clone(), permissions.clone());
+        }
+    }
+    overview
 }

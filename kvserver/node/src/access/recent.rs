@@ -7,10 +7,12 @@ use std::time::Duration;
 /// The number of entries in each of the two generations.
 const MAX_ENTRIES: usize = 25_000;
 
-/// An entry moves to the current generation when it is used, so no request has to search the table.
+/// The table has two generations. An entry moves to the current one when it is used, and the
+/// previous one is dropped as a whole, so no request has to search for old entries.
 pub(super) struct Recent<K, V> {
     pub(super) current: HashMap<K, V>,
     previous: HashMap<K, V>,
+    /// When the current generation began.
     started: Duration,
 }
 
@@ -28,11 +30,21 @@ impl<K: Hash + Eq, V> Recent<K, V> {
         K: std::borrow::Borrow<Q>,
         Q: Hash + Eq + ?Sized,
     {
-        let entry = self.previous.remove_entry(key);
+        // Take the entry out of the previous generation, which may be about to be dropped.
+        let mut entry = self.previous.remove_entry(key);
+
+        // Begin a new generation if the current one is full or old.
         if self.current.len() >= MAX_ENTRIES || now.abs_diff(self.started) >= lifetime {
-            (self.previous, self.started) = (std::mem::take(&mut self.current), now);
+            self.previous = std::mem::take(&mut self.current);
+            self.started = now;
+            if entry.is_none() {
+                entry = self.previous.remove_entry(key);
+            }
         }
-        self.current.extend(entry.or_else(|| self.previous.remove_entry(key)));
+
+        if let Some((key, value)) = entry {
+            self.current.insert(key, value);
+        }
     }
 }
 

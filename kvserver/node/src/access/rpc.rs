@@ -6,7 +6,7 @@
 //! several times.
 
 use crate::access::audit;
-use crate::access::session::{Session, has_ranges};
+use crate::access::session::{LastRotation, Session, has_ranges};
 use crate::replication::pacer::{LARGE_RESULT, STEP};
 use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
@@ -53,23 +53,31 @@ impl Session {
     async fn rotate(
         &self,
         request: RotationRequest,
-        last: Option<(RotationRequest, String)>,
+        last: Option<LastRotation>,
         rotation: impl Future<Output = Result<RotationStatus, NodeError>>,
     ) -> Result<RotationStatus, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
         let (target, certificate) = self.node.issuer.rotation_target().await?.unzip();
-        let (action, is_repeated) = if request == RotationRequest::Start {
-            let is_same = last == certificate.clone().map(|certificate| (request, certificate));
-            ("trust a new CA", is_same && target == Some(Step::TrustsBoth))
+
+        // Find out whether the request repeats an earlier one.
+        let is_start = request == RotationRequest::Start;
+        let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
+        let is_repeated = if is_start {
+            let is_same = last.is_some_and(|last| {
+                last.request == request && Some(&last.certificate) == certificate.as_ref()
+            });
+            is_same && target == Some(Step::TrustsBoth)
         } else {
-            // The new certificates end the connection. A new command asks for the status first.
-            let is_new_command = matches!(last, Some((RotationRequest::Status, _)));
-            ("finish replacing the CA", target > Some(Step::TrustsBoth) && !is_new_command)
+            // The new certificates end the connection, so a repetition may have a new session. A
+            // new command is recognized by asking for the status first.
+            let is_new_command = last.is_some_and(|last| last.request == RotationRequest::Status);
+            target > Some(Step::TrustsBoth) && !is_new_command
         };
 
-        let audited = Some(action).filter(|_| !is_repeated);
+        let audited = if is_repeated { None } else { Some(action) };
         let result = audit::unless_cancelled(&self.client, &caller, audited, rotation).await;
-        // A repetition starts over if the new key has been lost.
+
+        // Record a repetition only if it has created another CA, because the new key was lost.
         let is_new_authority =
             |status: &RotationStatus| certificate.as_ref() != Some(&status.certificate);
         if !is_repeated || result.as_ref().is_ok_and(is_new_authority) {
@@ -104,7 +112,7 @@ impl Session {
 
     /// Returns a description of a write if the audit log records writes.
     fn describe_if_audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
-        self.node.settings.audit.then(describe).flatten()
+        if self.node.settings.audit { describe() } else { None }
     }
 
     /// Reports a denial in the same way, whether the server or the store has noticed it.
@@ -130,16 +138,15 @@ impl NodeRpc for Session {
 
         let caller = self.authorize_write(requirement).await?;
         let action = self.describe_if_audited(|| audit::describe_call(&call));
-        let result = match Box::pin(self.node.router.operate_as(&caller, call)).await {
-            Ok(OperationResult { outcome: KvOutcome::Failed {}, .. })
-                if !key.first().is_empty() =>
-            {
-                Err(self.error(
-                    self.permits(&caller, requirement).err().unwrap_or(AuthError::PermissionDenied),
-                ))
-            }
-            result => result,
-        };
+        let mut result = Box::pin(self.node.router.operate_as(&caller, call)).await;
+
+        // Turn a failure into a denial. The only other cause of a failure is an empty key.
+        let has_failed =
+            matches!(result, Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }));
+        if has_failed && !key.first().is_empty() {
+            let denial = self.permits(&caller, requirement).err();
+            result = Err(self.error(denial.unwrap_or(AuthError::PermissionDenied)));
+        }
 
         if let Some(action) = action {
             audit::record_outcome(
@@ -200,13 +207,13 @@ impl NodeRpc for Session {
         // key is enough.
         let key = Keys::One(prefix);
         let mut page = self.guard_read(read_access(&key), read).await?;
-        if self.is_auth_enabled()
-            && self
-                .permits(&self.authorize(read_access(&key)).await?, read_access(&prefix_keys))
-                .is_err()
-        {
-            page.pairs.retain(|pair| key.contains(&pair.key));
-            page.more = false;
+        if self.is_auth_enabled() {
+            // Hide any other key from a caller who may not read the whole prefix.
+            let caller = self.authorize(read_access(&key)).await?;
+            if self.permits(&caller, read_access(&prefix_keys)).is_err() {
+                page.pairs.retain(|pair| key.contains(&pair.key));
+                page.more = false;
+            }
         }
         Ok(page)
     }
@@ -220,7 +227,7 @@ impl NodeRpc for Session {
     ) -> StoreResult<Pairs> {
         let keys = keys_with_prefix(&prefix);
         if self.with_store(|store| store.auth().is_used()) == Some(true) {
-            // The read itself does not need the leader.
+            // Catch up for the latest permissions. The read itself may not contact the leader.
             self.catch_up().await?;
         }
         self.guard_read(
@@ -246,20 +253,26 @@ impl NodeRpc for Session {
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
-        let has_ranges = matches!(&command, Command::Do(operation) | Command::DoOverlapping(operation)
-            if has_ranges(operation));
-        let permit = if has_ranges { self.ranges.acquire().await.ok() } else { None };
-        let caller = match (self.authorize_write(Requirement::Command(&command)).await, &command) {
-            (_, Command::Auth(_)) => {
-                return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
-            }
-            // etcd reports an invalid request first.
-            (Err(denial), Command::Do(operation)) => {
-                return operation.check().map_or_else(|error| Ok(Err(error)), |()| Err(denial));
-            }
-            (caller, _) => caller?,
+        let has_ranges = match &command {
+            Command::Do(operation) | Command::DoOverlapping(operation) => has_ranges(operation),
+            _ => false,
         };
+        let permit = if has_ranges { self.ranges.acquire().await.ok() } else { None };
 
+        // Authorize the command. Like etcd, report an invalid request rather than a denial.
+        let authorization = self.authorize_write(Requirement::Command(&command)).await;
+        if matches!(command, Command::Auth(_)) {
+            return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
+        }
+        if authorization.is_err()
+            && let Command::Do(operation) = &command
+            && let Err(error) = operation.check()
+        {
+            return Ok(Err(error));
+        }
+        let caller = authorization?;
+
+        // Execute it. It is copied only if the audit log or a second attempt needs it.
         let audited_command = self.describe_if_audited(|| Some(command.clone()));
         let action = audited_command.as_ref().map(|command| audit::describe_command(command, None));
         let retry = self.has_unused_credentials(&caller).then(|| command.clone());
@@ -268,7 +281,10 @@ impl NodeRpc for Session {
             audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await,
         );
 
-        if let (Err(NodeError::Auth(_)), Some(command)) = (&result, retry) {
+        // If authentication was enabled meanwhile, try again with the client's credentials.
+        if let Err(NodeError::Auth(_)) = result
+            && let Some(command) = retry
+        {
             drop(permit);
             return self.execute_again(context, command).await;
         }
@@ -293,7 +309,11 @@ impl NodeRpc for Session {
             let events =
                 Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
-            if !(is_denied && may_retry || self.is_former_member()) {
+
+            // Authorize the client again if its credentials now count, or if it has lost its rights
+            // as a member during the wait.
+            let needs_authorization = (is_denied && may_retry) || self.is_former_member();
+            if !needs_authorization {
                 return self.normalize_auth_error(events);
             }
             caller = self.authorize(read_access(&keys)).await?;
@@ -302,7 +322,7 @@ impl NodeRpc for Session {
 
     async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
         if self.is_auth_enabled() {
-            // A renewal is not in the log.
+            // Catch up for the latest permissions, because the log never checks a renewal.
             self.catch_up().await?;
         }
         self.authorize(Requirement::Leases(Access::Write, &leases)).await?;
@@ -318,12 +338,16 @@ impl NodeRpc for Session {
     }
 
     async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
-        let (store, mut permit) = (self.node.router.store()?, None);
+        // Wait for memory if the list is long.
+        let store = self.node.router.store()?;
+        let mut permit = None;
         let is_large = store.with_store(Store::lease_count) >= LARGE_RESULT;
         store.replica.pacer.collect(is_large, &mut permit).await;
 
         let leases =
             self.guard_read(Requirement::Login, Box::pin(self.node().leases(context))).await?;
+
+        // Check the permissions in steps, so that other tasks can run in between.
         for batch in leases.chunks(STEP) {
             let ids: Vec<LeaseId> = batch.iter().map(|(id, _)| *id).collect();
             self.authorize(Requirement::Leases(Access::Read, &ids)).await?;
@@ -375,6 +399,7 @@ impl NodeRpc for Session {
             Some(old) => format!("replace server {old} with {server}"),
         };
 
+        // A server with a certificate for an unused ID may add itself. Anything else needs `root`.
         let admission = &self.node.admission;
         match &self.client.channel {
             Channel::ServerCertificate(certificate)
@@ -435,7 +460,8 @@ impl NodeRpc for Session {
         } else {
             Box::pin(self.rotate(request, last, rotation)).await?
         };
-        self.last_rotation.set(Some((request, status.certificate.clone())));
+        self.last_rotation
+            .set(Some(LastRotation { request, certificate: status.certificate.clone() }));
         Ok(status)
     }
 

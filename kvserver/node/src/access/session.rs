@@ -13,7 +13,7 @@ use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::{ClientIdLease, NodeError};
 use kv_cluster::tls::PeerCertificate;
 use kv_cluster::tls::rotation::RotationRequest;
-use kv_store::auth::{Auth, AuthError, Caller};
+use kv_store::auth::{Auth, AuthError, Caller, Secret};
 use kv_store::{MAX_OPERATIONS, Operation, Requirement, Store};
 use kvclient::protocol::Op;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -30,6 +30,21 @@ pub(crate) fn has_ranges(operation: &Operation) -> bool {
     operation.only_reads() || operation.max_pairs() > MAX_OPERATIONS as u64
 }
 
+/// The version of the protocol that a client speaks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClientVersion {
+    Current,
+    /// The client cannot log in, and cannot decode [`NodeError::Auth`].
+    Legacy,
+}
+
+/// A successful request about the CA.
+pub(super) struct LastRotation {
+    pub(super) request: RotationRequest,
+    /// The new CA's certificate in the response.
+    pub(super) certificate: String,
+}
+
 /// The server, restricted to what one client may do. Clones share the same session.
 #[derive(Clone)]
 pub(crate) struct Session(pub(crate) Rc<State>);
@@ -38,8 +53,7 @@ pub(crate) struct State {
     pub(crate) node: NodeService,
     pub(crate) logins: Rc<Logins>,
     pub(crate) client: Client,
-    /// Whether the client is too old to decode [`NodeError::Auth`].
-    is_legacy: bool,
+    version: ClientVersion,
     /// The user whose credentials have been verified.
     login: OnceCell<Caller>,
     /// Whether the client's certificate has been accepted as a member's.
@@ -48,8 +62,8 @@ pub(crate) struct State {
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
     /// The operation ID that was reserved in the handshake, until it is used.
     pub(super) reserved_op: Cell<Option<Op>>,
-    /// The last successful request about the CA, and the new CA's certificate in its response.
-    pub(super) last_rotation: Cell<Option<(RotationRequest, String)>>,
+    /// The last request about the CA, if it succeeded.
+    pub(super) last_rotation: Cell<Option<LastRotation>>,
     /// Limits the ranges that the client's pipelined requests collect at a time.
     pub(super) ranges: Semaphore,
 }
@@ -70,12 +84,17 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    pub(crate) fn open(&self, client: Client, is_legacy: bool) -> Session {
+    /// Opens a session for a client of the current version.
+    pub(crate) fn open(&self, client: Client) -> Session {
+        self.open_with_version(client, ClientVersion::Current)
+    }
+
+    pub(crate) fn open_with_version(&self, client: Client, version: ClientVersion) -> Session {
         Session(Rc::new(State {
             node: self.node.clone(),
             logins: self.logins.clone(),
             client,
-            is_legacy,
+            version,
             login: OnceCell::new(),
             was_member: Cell::new(false),
             client_ids: RefCell::default(),
@@ -90,7 +109,7 @@ impl Session {
     /// Returns a session for the same connection, with other credentials.
     pub(crate) fn with_credentials(&self, credentials: Credentials) -> Session {
         let client = Client { credentials: Some(credentials), ..self.client.clone() };
-        Sessions { node: self.node.clone(), logins: self.logins.clone() }.open(client, false)
+        Sessions { node: self.node.clone(), logins: self.logins.clone() }.open(client)
     }
 
     /// Redeems a join token.
@@ -99,20 +118,15 @@ impl Session {
         request: &EnrollmentRequest,
     ) -> Result<Enrollment, NodeError> {
         let enrollment = self.node.issuer.redeem(request).await;
-        let server = enrollment
-            .as_ref()
-            .map(|enrollment| format!(" for {}", enrollment.server))
-            .unwrap_or_default();
-        audit::record(
-            &self.client,
-            &Caller::Anonymous,
-            &format!("use a join token{server}"),
-            &enrollment,
-        );
+        let action = match &enrollment {
+            Ok(enrollment) => format!("use a join token for {}", enrollment.server),
+            Err(_) => "use a join token".to_owned(),
+        };
+        audit::record(&self.client, &Caller::Anonymous, &action, &enrollment);
         enrollment
     }
 
-    /// Reserves a client ID, unless the client is better off with another server.
+    /// Reserves a client ID, unless this server is not ready, has been removed or is excluded.
     pub(crate) fn reserve(&self, is_traced: bool) -> Option<Reservation> {
         let status = self.node.health.status();
         if !status.ready
@@ -175,52 +189,61 @@ impl Session {
         }
     }
 
+    /// Establishes who the client is: by its credentials if it has any and authentication is
+    /// enabled, and otherwise by its connection.
     async fn identify(&self) -> Result<Caller, AuthError> {
         let State { client, login, .. } = &**self;
         if client.credentials.is_some()
             && self.with_auth(|auth| auth.is_used() && !auth.enabled) == Some(true)
         {
-            // Authentication may have just been enabled through another server.
+            // Catch up, because authentication may have just been enabled through another server.
             let _ = self.refresh().await;
         }
 
         let is_enabled = self.is_auth_enabled();
-        let Some(credentials) = client.credentials.as_ref().filter(|_| is_enabled) else {
-            return match &client.channel {
-                Channel::Server => Ok(Caller::Server),
-                Channel::ServerCertificate(certificate) => self.identify_server(certificate).await,
-                Channel::Certificate(name) => {
-                    Ok(Caller::User { name: name.clone(), password_revision: None })
-                }
-                Channel::NoCertificate if !is_enabled => Err(AuthError::CertificateRequired),
-                Channel::NoCertificate => Err(AuthError::LoginRequired),
-                Channel::Plain => Ok(Caller::Anonymous),
-            };
-        };
-
-        if let Some(caller) = login.get() {
-            return Ok(caller.clone());
+        if is_enabled && let Some(credentials) = &client.credentials {
+            if let Some(caller) = login.get() {
+                return Ok(caller.clone());
+            }
+            let caller = self.verify_credentials(credentials).await?;
+            return Ok(login.get_or_init(|| caller).clone());
         }
 
-        let logins = &self.logins;
-        let caller = match credentials {
-            Credentials::Token(token) => self
-                .with_auth(|auth| logins.verify_token(auth, &token.0))
-                .unwrap_or(Err(AuthError::InvalidToken))?,
-            Credentials::Password(name, password) => {
-                let claims = self
-                    .with_auth(|auth| Claim::candidates(auth, name, &password.0))
-                    .unwrap_or_default();
-                // An unknown name may be a password that was typed into the wrong field.
-                let known_claim = claims.iter().find(|claim| claim.user.is_some());
-                let logged_name = known_claim.map_or("(unknown)", |claim| &claim.name);
-                let result =
-                    logins.verify_any(client.address.map(|address| address.ip()), &claims).await;
-                result
-                    .inspect_err(|error| audit::record_failed_login(client, logged_name, *error))?
+        match &client.channel {
+            Channel::Server => Ok(Caller::Server),
+            Channel::ServerCertificate(certificate) => self.identify_server(certificate).await,
+            Channel::Certificate(name) => {
+                Ok(Caller::User { name: name.clone(), password_revision: None })
             }
-        };
-        Ok(login.get_or_init(|| caller).clone())
+            Channel::NoCertificate if !is_enabled => Err(AuthError::CertificateRequired),
+            Channel::NoCertificate => Err(AuthError::LoginRequired),
+            Channel::Plain => Ok(Caller::Anonymous),
+        }
+    }
+
+    /// Verifies a token or a password. A wrong password is recorded in the audit log.
+    async fn verify_credentials(&self, credentials: &Credentials) -> Result<Caller, AuthError> {
+        let State { client, logins, .. } = &**self;
+        match credentials {
+            Credentials::Token(Secret(token)) => self
+                .with_auth(|auth| logins.verify_token(auth, token))
+                .unwrap_or(Err(AuthError::InvalidToken)),
+            Credentials::Password(name, Secret(password)) => {
+                let claims = self
+                    .with_auth(|auth| Claim::candidates(auth, name, password))
+                    .unwrap_or_default();
+                let address = client.address.map(|address| address.ip());
+                let result = logins.verify_any(address, &claims).await;
+
+                if let Err(error) = &result {
+                    // Leave out an unknown name: it may be a password in the wrong field.
+                    let known_claim = claims.iter().find(|claim| claim.user.is_some());
+                    let logged_name = known_claim.map_or("(unknown)", |claim| &claim.name);
+                    audit::record_failed_login(client, logged_name, *error);
+                }
+                result
+            }
+        }
     }
 
     async fn identify_server(&self, certificate: &PeerCertificate) -> Result<Caller, AuthError> {
@@ -295,35 +318,41 @@ impl Session {
             (None, Channel::Certificate(name)) => {
                 Some(Caller::User { name: name.clone(), password_revision: None })
             }
-            (Some(Credentials::Token(token)), _) if auth.enabled && login.get().is_none() => {
-                let caller = self.logins.verify_token(auth, &token.0).ok()?;
+            _ if !auth.enabled => None,
+            (Some(Credentials::Token(Secret(token))), _) if login.get().is_none() => {
+                let caller = self.logins.verify_token(auth, token).ok()?;
                 Some(login.get_or_init(|| caller).clone())
             }
-            _ => login.get().filter(|_| auth.enabled).cloned(),
+            _ => login.get().cloned(),
         })?
     }
 
+    /// The slow path of [`authorize`](Self::authorize).
     async fn verify(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
         let version = self.with_auth(Auth::version);
-        let mut caller = match self.identify().await {
+        let mut identity = match self.identify().await {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),
-            result => result,
+            identity => identity,
         };
 
+        // Catch up before refusing, and identify the client again if users or roles have changed.
         self.refresh().await?;
         if self.with_auth(Auth::version) != version {
-            caller = self.identify().await;
+            identity = self.identify().await;
         }
 
-        let deny = |caller: &Caller, error| {
-            if self.node.settings.audit {
-                audit::record_denial(&self.client, caller, requirement, error);
-            }
-            self.error(error)
-        };
-        let caller = caller.map_err(|error| deny(&Caller::Anonymous, error))?;
-        self.permits(&caller, requirement).map_err(|error| deny(&caller, error))?;
+        let caller = identity.map_err(|error| self.deny(&Caller::Anonymous, requirement, error))?;
+        self.permits(&caller, requirement)
+            .map_err(|error| self.deny(&caller, requirement, error))?;
         Ok(caller)
+    }
+
+    /// Records a denial if the audit log includes them. Returns the error for the client.
+    fn deny(&self, caller: &Caller, requirement: Requirement<'_>, error: AuthError) -> NodeError {
+        if self.node.settings.audit {
+            audit::record_denial(&self.client, caller, requirement, error);
+        }
+        self.error(error)
     }
 
     /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a
@@ -373,6 +402,9 @@ impl Session {
 
     /// Returns an error that this client can decode.
     pub(super) fn error(&self, error: AuthError) -> NodeError {
-        if self.is_legacy { NodeError::Invalid(error.to_string()) } else { error.into() }
+        match self.version {
+            ClientVersion::Current => error.into(),
+            ClientVersion::Legacy => NodeError::Invalid(error.to_string()),
+        }
     }
 }

@@ -21,13 +21,31 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) struct Tokens {
     /// The key with which they were verified.
     key: Secret<kv_store::Bytes>,
-    /// The caller and the last use of each token.
-    in_use: Recent<String, (Caller, Duration)>,
+    in_use: Recent<String, VerifiedToken>,
 }
 
+struct VerifiedToken {
+    caller: Caller,
+    last_use: Duration,
+}
+
+/// Returns a token: a signature, followed by the caller and the expiry time, all in base64.
 pub(super) fn issue(auth: &Auth, caller: &Caller, now: Duration) -> Secret<String> {
     let claims = encode(&(caller, (now + LIFETIME).as_secs()));
-    Secret(URL_SAFE_NO_PAD.encode([&HMAC::mac(&claims, &auth.token_key.0)[..], &claims].concat()))
+    let signature = HMAC::mac(&claims, &auth.token_key.0);
+    Secret(URL_SAFE_NO_PAD.encode([&signature[..], &claims].concat()))
+}
+
+/// Returns the caller in a token, if the token was signed with `key` and has not expired.
+fn read_caller(token: &str, key: &[u8], now: Duration) -> Option<Caller> {
+    let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
+    let (signature, claims) = bytes.split_first_chunk()?;
+    // Anybody could sign with the empty key, which is the one in a backup.
+    if key.is_empty() || !HMAC::verify(claims, key, signature) {
+        return None;
+    }
+    let (caller, expiry): (Caller, u64) = decode(claims).ok()?;
+    if now.as_secs() < expiry { Some(caller) } else { None }
 }
 
 impl Tokens {
@@ -39,31 +57,25 @@ impl Tokens {
         token: &str,
         now: Duration,
     ) -> Result<Caller, AuthError> {
-        let is_recent = |last_use: Duration| now.saturating_sub(last_use) < IDLE_TIMEOUT;
         // A new key invalidates every token, including those that are cached.
         if self.key != auth.token_key {
             *self = Tokens { key: auth.token_key.clone(), ..Tokens::default() };
         }
 
+        // Accept a token that was used recently, even if it has expired.
         self.in_use.touch(token, now, IDLE_TIMEOUT);
-        if let Some((caller, last_use)) =
-            self.in_use.current.get_mut(token).filter(|(_, last_use)| is_recent(*last_use))
+        if let Some(verified) = self.in_use.current.get_mut(token)
+            && now.saturating_sub(verified.last_use) < IDLE_TIMEOUT
         {
-            *last_use = now;
-            return Ok(caller.clone());
+            verified.last_use = now;
+            return Ok(verified.caller.clone());
         }
 
-        let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        let mac_and_claims = bytes.split_first_chunk();
-        let mac_and_claims = mac_and_claims.filter(|(mac, claims)| {
-            !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac)
-        });
-        let claims: Option<(Caller, u64)> =
-            mac_and_claims.and_then(|(_, claims)| decode(claims).ok());
-        let (caller, _) =
-            claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
-
-        self.in_use.current.insert(token.to_owned(), (caller.clone(), now));
+        // Otherwise check its signature and its expiry time.
+        let Secret(key) = &self.key;
+        let caller = read_caller(token, key, now).ok_or(AuthError::InvalidToken)?;
+        let verified = VerifiedToken { caller: caller.clone(), last_use: now };
+        self.in_use.current.insert(token.to_owned(), verified);
         Ok(caller)
     }
 }

@@ -57,8 +57,10 @@ impl Health {
             let is_self = server == self.peers.me;
             let matched = if is_self {
                 Some(state.last_index)
-            } else {
+            } else if is_leader {
                 progress.get(&server).map(|progress| progress.matched)
+            } else {
+                None
             };
             let entry = address_book.entry(server);
             Member {
@@ -67,7 +69,7 @@ impl Health {
                 http: entry.and_then(|entry| entry.http),
                 votes: members.is_voter(server),
                 heard_ms: if is_self { Some(0) } else { self.router.last_contact_ms(server) },
-                matched: matched.filter(|_| is_leader || is_self),
+                matched,
                 refused: self.peers.refusals.borrow().get(&server).cloned(),
             }
         };
@@ -131,10 +133,18 @@ impl Health {
 
             let engine = &self.router.engine;
             engine.capacity.report(engine.data_bytes());
-            let is_unreported = |check: &Check| !matches!(&*check.name, "disk" | Check::MEMORY);
-            let checks = self.checks().into_iter().filter(is_unreported);
-            let checks = checks.filter_map(|check| Some((check.name, check.problem?)));
-            let problems: BTreeMap<String, String> = checks.collect();
+
+            // Collect the problems, except those that `report` has just taken care of.
+            let mut problems = BTreeMap::new();
+            for Check { name, problem, .. } in self.checks() {
+                if let Some(problem) = problem
+                    && !matches!(&*name, "disk" | Check::MEMORY)
+                {
+                    problems.insert(name, problem);
+                }
+            }
+
+            // Count for how long each has lasted, and log it once.
             failure_counts.retain(|name, _| problems.contains_key(name));
             for (name, problem) in problems {
                 let failures = failure_counts.entry(name).or_insert(0);
@@ -162,17 +172,22 @@ impl Health {
             // Only the leader hears from every server.
             if leader != Some(self.peers.me) {
                 leads_since = None;
-                silent.retain(|_| leader.is_none());
+                if leader.is_some() {
+                    silent.clear();
+                }
                 continue;
             }
             let leading_ms = leads_since.get_or_insert_with(Instant::now).elapsed().as_millis();
             silent.retain(|follower| followers.contains(follower));
             for follower in followers {
-                if self.router.last_contact_ms(follower).is_some_and(|ms| ms <= max_silence_ms) {
-                    if silent.remove(&follower) {
-                        tracing::info!("follower {follower} is responding again");
-                    }
-                } else if leading_ms >= max_silence_ms.into() && silent.insert(follower) {
+                let is_responding =
+                    self.router.last_contact_ms(follower).is_some_and(|ms| ms <= max_silence_ms);
+                let was_silent = silent.contains(&follower);
+                if is_responding && was_silent {
+                    silent.remove(&follower);
+                    tracing::info!("follower {follower} is responding again");
+                } else if !is_responding && !was_silent && leading_ms >= max_silence_ms.into() {
+                    silent.insert(follower);
                     tracing::warn!("follower {follower} has stopped responding. Check its log");
                 }
             }

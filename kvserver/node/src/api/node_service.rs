@@ -11,6 +11,7 @@ use crate::requests::router::Router;
 use crate::requests::store_server::{finish_get, read_outcome, value_outcome};
 use crate::settings::Settings;
 use crate::storage::data_view::{DataView, page, pairs, pairs_at};
+use crate::storage::disk_copy::DiskState;
 use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::auth::{AuthRequest, AuthResponse};
 use kv_cluster::join::JoinToken;
@@ -220,7 +221,7 @@ impl NodeRpc for NodeService {
         let store = self.router.store()?;
         let on_disk = self.router.disk_fallback(consistency).await?;
         let copy = match on_disk.as_deref() {
-            Some((DiskMachine::Store(log), _)) => Some(&log.machine.store),
+            Some(DiskState { machine: DiskMachine::Store(log), .. }) => Some(&log.machine.store),
             _ => None,
         };
         let traced = self.router.begin_get(read.keys.first(), consistency).await?;

@@ -14,6 +14,7 @@ use kv_cluster::protocol::NodeError;
 use kv_cluster::tls::Authority;
 use kv_store::auth::Secret;
 use labrpc::system::unix_time;
+use raft::core::Server;
 
 /// How long an expired token is remembered, so that the reason for refusing it can be given.
 const RETENTION_SECONDS: u64 = 7 * 86_400;
@@ -65,8 +66,9 @@ impl Issuer {
     }
 
     pub(crate) async fn create_join_token(&self, seconds: u64) -> Result<JoinToken, NodeError> {
-        let authority = self.shared_authority()?.0.anchor().map_err(invalid)?;
-        let token = JoinToken { secret: Secret(random_bytes()), authority };
+        let (authority, _) = self.shared_authority()?;
+        let anchor = authority.anchor().map_err(invalid)?;
+        let token = JoinToken { secret: Secret(random_bytes()), authority: anchor };
         let now = unix_time().as_secs();
 
         self.update_latest(|announcements| {
@@ -92,42 +94,58 @@ impl Issuer {
         let (authority, authority_key) = self.shared_authority()?;
         let authority = authority.certificate_pem();
 
-        let hash = fingerprint(&request.secret);
-        let attempt = fingerprint(&request.attempt);
-        let redeem = |announcements: &mut Announcements| {
-            self.check_not_rotating()?;
-            let next_id = match request.server {
-                Some(server)
-                    if server == self.settings.me || self.peers.admission.is_used(server) =>
-                {
-                    Err(NodeError::Invalid(format!(
-                        "ID {server} has already been used. Remove the ID, and the cluster assigns \
-                         one"
-                    )))
-                }
-                Some(server) => Ok(server),
-                None => announcements
-                    .next_id(self.peers.admission.address_book.servers())
-                    .map_err(invalid),
-            };
-
-            let invitation = announcements
-                .invitations
-                .get_mut(&hash)
-                .ok_or_else(|| refusal_error("is unknown to this cluster"))?;
-            match &invitation.used {
-                Some((server, used_by)) if *used_by != attempt => {
-                    Err(refusal_error(&format!("has already been used by {server}")))
-                }
-                _ if unix_time().as_secs() >= invitation.expiry => {
-                    Err(refusal_error("has expired"))
-                }
-                Some((server, _)) => Ok(*server),
-                None => Ok(invitation.used.insert((next_id?, attempt.clone())).0),
-            }
-        };
-
-        let server = self.update_latest(redeem).await?;
+        let server = self.update_latest(|state| self.use_invitation(state, request)).await?;
         Ok(Enrollment { cluster: self.settings.cluster.clone(), server, authority, authority_key })
+    }
+
+    /// Marks the request's token as used, and returns the new server's ID. A retry of the same
+    /// attempt gets the same ID.
+    fn use_invitation(
+        &self,
+        announcements: &mut Announcements,
+        request: &EnrollmentRequest,
+    ) -> Result<Server, NodeError> {
+        self.check_not_rotating()?;
+        // An error here counts only if the token is valid and unused.
+        let new_id = self.choose_id(announcements, request.server);
+
+        let attempt = fingerprint(&request.attempt);
+        let Some(invitation) = announcements.invitations.get_mut(&fingerprint(&request.secret))
+        else {
+            return Err(refusal_error("is unknown to this cluster"));
+        };
+        if let Some((server, used_by)) = &invitation.used
+            && *used_by != attempt
+        {
+            return Err(refusal_error(&format!("has already been used by {server}")));
+        }
+        if unix_time().as_secs() >= invitation.expiry {
+            return Err(refusal_error("has expired"));
+        }
+        if let Some((server, _)) = invitation.used {
+            return Ok(server);
+        }
+
+        let server = new_id?;
+        invitation.used = Some((server, attempt));
+        Ok(server)
+    }
+
+    /// Returns the requested ID unless it has been used. Without a request, returns the next one.
+    fn choose_id(
+        &self,
+        announcements: &Announcements,
+        requested: Option<Server>,
+    ) -> Result<Server, NodeError> {
+        let admission = &self.peers.admission;
+        let Some(server) = requested else {
+            return announcements.next_id(admission.address_book.servers()).map_err(invalid);
+        };
+        if server == self.settings.me || admission.is_used(server) {
+            return Err(NodeError::Invalid(format!(
+                "ID {server} has already been used. Remove the ID, and the cluster assigns one"
+            )));
+        }
+        Ok(server)
     }
 }

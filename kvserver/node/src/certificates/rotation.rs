@@ -88,7 +88,8 @@ impl Issuer {
         change: impl Fn(&mut Rotation),
     ) -> Result<(), NodeError> {
         let update = |state: &mut Option<Rotation>| {
-            for state in state.iter_mut().filter(|state| state.certificate == rotation.certificate)
+            if let Some(state) = state
+                && state.certificate == rotation.certificate
             {
                 change(state);
             }
@@ -141,6 +142,7 @@ impl Issuer {
         }
     }
 
+    /// Generates a new CA for the servers to trust, unless a rotation is already in progress.
     async fn start_rotation(
         &self,
         members: &BTreeSet<Server>,
@@ -158,23 +160,10 @@ impl Issuer {
         }
 
         for server in responsive {
-            let blocker = match self.peers.get(*server) {
-                Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
-                    invalid(format!(
-                        "cannot replace the CA: {server} runs an earlier version. Upgrade all \
-                         servers"
-                    ))
-                })?,
-                Err(_) => self.rotation_blocker(),
-            };
-            if let Some(cause) = blocker {
-                return Err(invalid(format!(
-                    "cannot replace the CA on {server}: {cause}. Replace the files yourself, as \
-                     described under \"Replace the CA\" in the manual"
-                )));
-            }
+            self.check_can_rotate(*server).await?;
         }
 
+        // Generate the new CA, and publish its certificate unless another server was faster.
         let authority = Authority::generate(current_year()).map_err(invalid)?;
         let rotation = Rotation {
             cluster: self.peers.admission.address_book.cluster.clone(),
@@ -199,6 +188,25 @@ impl Issuer {
         Ok(())
     }
 
+    /// Asks a server whether it can take part in a rotation.
+    async fn check_can_rotate(&self, server: Server) -> Result<(), NodeError> {
+        let blocker = match self.peers.get(server) {
+            Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
+                invalid(format!(
+                    "cannot replace the CA: {server} runs an earlier version. Upgrade all servers"
+                ))
+            })?,
+            // There is no connection to this server itself.
+            Err(_) => self.rotation_blocker(),
+        };
+        let Some(cause) = blocker else { return Ok(()) };
+        Err(invalid(format!(
+            "cannot replace the CA on {server}: {cause}. Replace the files yourself, as described \
+             under \"Replace the CA\" in the manual"
+        )))
+    }
+
+    /// Moves the target one step towards the end, if the servers have reached the current one.
     async fn finish_rotation(
         &self,
         members: &BTreeSet<Server>,
@@ -218,7 +226,8 @@ impl Issuer {
                         format_servers(&missing)
                     )));
                 }
-                // A token would hand out the new key to somebody whom the old CA let in.
+                // Expire all join tokens. They were issued under the old CA, but would now hand out
+                // the new key.
                 let now = unix_time().as_secs();
                 self.update_latest(|announcements| {
                     for token in announcements.invitations.values_mut() {
@@ -248,11 +257,11 @@ impl Issuer {
         }
 
         let requests = self.peers.raft.members().all().into_iter().map(async |member| {
-            let response = timeout(
-                RESPONSE_TIMEOUT,
-                self.peers.get(member).ok()?.control.authority_key(context()),
-            );
-            authority_from_key(response.await.ok()?.ok()??)
+            let request = self.peers.get(member).ok()?.control.authority_key(context());
+            match timeout(RESPONSE_TIMEOUT, request).await {
+                Ok(Ok(Some(key))) => authority_from_key(key),
+                _ => None,
+            }
         });
         join_all(requests).await.into_iter().flatten().next()
     }
@@ -269,23 +278,27 @@ impl Issuer {
         let mut last_problem = None;
         loop {
             sleep(POLL_INTERVAL).await;
-            let result =
-                async { self.switch_if_left_behind().await.and(self.take_next_step().await) }.await;
-            if let Err(NodeError::Invalid(problem)) = result
-                && last_problem.replace(problem.clone()).as_ref() != Some(&problem)
+            let switch_result = self.switch_if_left_behind().await;
+            let step_result = self.take_next_step().await;
+
+            // Log a problem only when it changes.
+            if let Err(NodeError::Invalid(problem)) = switch_result.and(step_result)
+                && last_problem.as_ref() != Some(&problem)
             {
                 tracing::error!("cannot move to the new CA: {problem}");
+                last_problem = Some(problem);
             }
         }
     }
 
+    /// Moves this server's files to the target step if they are behind, and reports that.
     async fn take_next_step(&self) -> Result<(), NodeError> {
         let me = self.settings.me;
         let is_behind = |state: &Rotation| state.step(me) < state.target;
         if !self.rotation_state().is_some_and(|state| is_behind(&state)) {
             return Ok(());
         }
-        // This server may be replaying an earlier rotation.
+        // Check again with the latest state: this server may be replaying an earlier rotation.
         let Some(state) = self.latest_rotation().await?.filter(is_behind) else { return Ok(()) };
         let Some(authority) = self.obtain_authority(&state).await else { return Ok(()) };
         self.advance_files(authority, state.target).await?;
@@ -298,10 +311,10 @@ impl Issuer {
     /// A server that was down while the others finished cannot read the log until its certificate
     /// is from the new CA. It learns that from their certificates.
     async fn switch_if_left_behind(&self) -> Result<(), NodeError> {
-        let (Some(files), false) = (self.issuer_files(), self.peers.refusals.borrow().is_empty())
-        else {
+        let Some(files) = self.issuer_files() else { return Ok(()) };
+        if self.peers.refusals.borrow().is_empty() {
             return Ok(());
-        };
+        }
         let Ok(authority) = files.authority() else { return Ok(()) };
         if !authority.is_generated() || authority.has_issued(&files.files.certificate) {
             return Ok(());

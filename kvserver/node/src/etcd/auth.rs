@@ -128,7 +128,8 @@ async fn read_change(
         "UserAdd" => {
             let AuthUserAddRequest { name, password, options } = request!();
             let has_password = options.is_none_or(|options| !options.no_password);
-            return Ok(AuthRequest::AddUser(name, has_password.then_some(Secret(password))));
+            let password = if has_password { Some(Secret(password)) } else { None };
+            return Ok(AuthRequest::AddUser(name, password));
         }
         "UserChangePassword" => match request!() {
             AuthUserChangePasswordRequest { name, password, .. } if !password.is_empty() => {

@@ -12,25 +12,48 @@ use std::ops::Range;
 
 /// The first bytes of an HTTP/2 connection.
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+// The frame types that contain header fields, and the flags of a HEADERS frame (RFC 9113, §6.2).
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
+/// The size of the stream dependency and weight in a frame with the PRIORITY flag.
+const PRIORITY_BYTES: usize = 5;
+
+// The first byte of a header field determines its kind (RFC 7541, §6). Lower values than these
+// start a literal that is not added to the dynamic table.
+const TABLE_SIZE_UPDATE: u8 = 0x20;
+const LITERAL_WITH_INDEXING: u8 = 0x40;
+const INDEXED_FIELD: u8 = 0x80;
+/// The flag in the first byte of a string's length that marks the Huffman code.
+const HUFFMAN: u8 = 0x80;
+/// The flag in a further byte of an integer that says that another one follows.
+const MORE_BYTES: u8 = 0x80;
+
 /// The index of `:authority` in HPACK's static table, and the first index of the dynamic table.
 const AUTHORITY: usize = 1;
 const FIRST_DYNAMIC: usize = 62;
-/// `:authority`, as plain text and in HPACK's Huffman code.
-const NAMES: [&[u8]; 2] = [b":authority", b"\xb8\x3b\x53\x39\xec\x32\x7d\x7f"];
+/// `:authority` in HPACK's Huffman code.
+const HUFFMAN_NAME: &[u8] = b"\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
 
-/// Returns one byte of a valid name of `length` bytes.
-fn placeholder(offset: usize, length: usize, is_huffman: bool) -> u8 {
-    match offset % 3 {
-        _ if !is_huffman => b'x',
-        // `X` fills exactly one byte.
-        0 if offset + 1 == length => 0xfc,
-        // `~+`, which has long codes. Its first two bytes are `~` and valid padding.
-        index => [0xff, 0xef, 0xfb][index],
-    }
+/// Returns one byte of a valid host name of `length` bytes in the Huffman code.
+fn huffman_placeholder(offset: usize, length: usize) -> u8 {
+    /// `~+`, which has long codes. Its first two bytes are `~` and valid padding.
+    const PATTERN: [u8; 3] = [0xff, 0xef, 0xfb];
+    /// `X`, which fills exactly one byte.
+    const SINGLE_BYTE: u8 = 0xfc;
+
+    let index = offset % PATTERN.len();
+    if index == 0 && offset + 1 == length { SINGLE_BYTE } else { PATTERN[index] }
+}
+
+/// An integer whose last byte has not arrived yet.
+#[derive(Clone, Copy)]
+struct PartialInteger {
+    value: usize,
+    /// The position of its next bits.
+    shift: u32,
 }
 
 /// The parts of a header field. It may lack a name, or both strings.
@@ -48,8 +71,7 @@ struct Fields {
     part: Part,
     /// The first byte of the latest integer, which also holds its flags.
     flags: u8,
-    /// An incomplete integer, and the position of its next bits.
-    integer: Option<(usize, u32)>,
+    integer: Option<PartialInteger>,
     /// The offsets of the rest of the current string.
     text: Range<usize>,
     is_authority: bool,
@@ -60,26 +82,29 @@ struct Fields {
 }
 
 impl Fields {
+    /// Processes the next byte, and overwrites it if it belongs to the value of an authority.
     fn repair(&mut self, byte: &mut u8) {
         if let Some(offset) = self.text.next() {
-            let is_huffman = self.flags >= 0x80;
+            // The byte belongs to a string.
             if self.part == Part::Name {
-                self.is_authority &= NAMES[usize::from(is_huffman)].get(offset) == Some(byte);
+                self.is_authority &= self.authority_name().get(offset) == Some(byte);
+            } else if self.is_authority && self.is_huffman() {
+                *byte = huffman_placeholder(offset, self.text.end);
             } else if self.is_authority {
-                *byte = placeholder(offset, self.text.end, is_huffman);
+                *byte = b'x';
             }
         } else {
+            // The byte belongs to an integer: a field's index, or the length of a string.
             let Some(number) = self.decode_integer(*byte) else { return };
             match self.part {
                 Part::Index => return self.begin_field(number),
-                Part::Name => {
-                    self.is_authority = number == NAMES[usize::from(self.flags >> 7)].len()
-                }
+                Part::Name => self.is_authority = number == self.authority_name().len(),
                 Part::Value => {}
             }
             self.text = 0..number;
         }
 
+        // At the end of a string, go on to the next part.
         if self.text.is_empty() {
             if self.part == Part::Value && self.is_indexed {
                 self.table = self.table << 1 | u128::from(self.is_authority);
@@ -88,33 +113,55 @@ impl Fields {
         }
     }
 
+    /// Whether the current string is in the Huffman code.
+    fn is_huffman(&self) -> bool {
+        self.flags & HUFFMAN != 0
+    }
+
+    /// Returns `:authority` in the encoding of the current string.
+    fn authority_name(&self) -> &'static [u8] {
+        if self.is_huffman() { HUFFMAN_NAME } else { b":authority" }
+    }
+
+    /// Starts a field whose name has this index in the tables; 0 if the name follows as a string.
     fn begin_field(&mut self, index: usize) {
         // A reference to the table, or a change of its size, has no strings.
-        if matches!(self.flags, 0x80.. | 0x20..0x40) {
+        if matches!(self.flags, INDEXED_FIELD.. | TABLE_SIZE_UPDATE..LITERAL_WITH_INDEXING) {
             return;
         }
         let age = index.checked_sub(FIRST_DYNAMIC).filter(|age| *age < u128::BITS as usize);
         self.is_authority = index == AUTHORITY || age.is_some_and(|age| self.table >> age & 1 == 1);
-        self.is_indexed = self.flags >= 0x40;
+        self.is_indexed = self.flags >= LITERAL_WITH_INDEXING;
         self.part = if index == 0 { Part::Name } else { Part::Value };
     }
 
     /// Returns the integer that this byte completes. `h2` rejects those that overflow.
     fn decode_integer(&mut self, byte: u8) -> Option<usize> {
-        if let Some((number, shift)) = self.integer {
-            let number = number.wrapping_add(usize::from(byte & 0x7f).wrapping_shl(shift));
-            self.integer = (byte >= 0x80).then_some((number, shift.wrapping_add(7)));
-            return (byte < 0x80).then_some(number);
+        // Each further byte adds seven bits (RFC 7541, §5.1).
+        if let Some(PartialInteger { value, shift }) = self.integer {
+            let value = value.wrapping_add(usize::from(byte & !MORE_BYTES).wrapping_shl(shift));
+            if byte & MORE_BYTES != 0 {
+                self.integer = Some(PartialInteger { value, shift: shift.wrapping_add(7) });
+                return None;
+            }
+            self.integer = None;
+            return Some(value);
         }
+
+        // The first byte has flags in its high bits. If all other bits are set, more bytes follow.
+        self.flags = byte;
         let mask = match (self.part, byte) {
-            (Part::Index, ..0x20) => 0x0f,
-            (Part::Index, 0x20..0x40) => 0x1f,
-            (Part::Index, 0x40..0x80) => 0x3f,
+            (Part::Index, ..TABLE_SIZE_UPDATE) => 0x0f,
+            (Part::Index, TABLE_SIZE_UPDATE..LITERAL_WITH_INDEXING) => 0x1f,
+            (Part::Index, LITERAL_WITH_INDEXING..INDEXED_FIELD) => 0x3f,
             _ => 0x7f,
         };
-        self.flags = byte;
-        self.integer = (byte & mask == mask).then_some((mask.into(), 0));
-        (byte & mask < mask).then_some((byte & mask).into())
+        let value = usize::from(byte & mask);
+        if byte & mask == mask {
+            self.integer = Some(PartialInteger { value, shift: 0 });
+            return None;
+        }
+        Some(value)
     }
 }
 
@@ -154,13 +201,20 @@ impl AuthorityRepair {
         let [high, middle, low, kind, flags, _, _, _, _, ref options @ ..] = self.head[..] else {
             return;
         };
-        let has = |flag: u8| kind == HEADERS && flags & flag != 0;
-        if options.len() < usize::from(has(PADDED)) + 5 * usize::from(has(PRIORITY)) {
+
+        // Wait for the options of a HEADERS frame: the length of its padding, and its priority.
+        let is_padded = kind == HEADERS && flags & PADDED != 0;
+        let mut option_bytes = if is_padded { 1 } else { 0 };
+        if kind == HEADERS && flags & PRIORITY != 0 {
+            option_bytes += PRIORITY_BYTES;
+        }
+        if options.len() < option_bytes {
             return;
         }
+
         let length = u32::from_be_bytes([0, high, middle, low]) as usize;
         self.other_bytes = match kind {
-            _ if has(PADDED) => options[0].into(),
+            _ if is_padded => options[0].into(),
             HEADERS | CONTINUATION => 0,
             _ => length,
         };
@@ -219,7 +273,7 @@ mod tests {
             let length = (start.len() + COMPRESSED.len()) as u8;
             values.push([&[0x80 | length], start, COMPRESSED].concat());
         }
-        for name in [&b"\x41"[..], b"\x40\x0a:authority", &[b"\x40\x88", NAMES[1]].concat()] {
+        for name in [&b"\x41"[..], b"\x40\x0a:authority", &[b"\x40\x88", HUFFMAN_NAME].concat()] {
             for value in &values {
                 for split in 0..30 {
                     check(name, value, split);

@@ -38,24 +38,31 @@ impl Session {
         let health = &self.node.health;
         let is_full =
             health.checks().iter().any(|check| CHECKS.iter().any(|name| check.fails(name)));
-        let this_server = is_full.then_some(self.node.settings.me);
-        let mut servers = Vec::from_iter(this_server);
+        let mut servers = if is_full { vec![self.node.settings.me] } else { Vec::new() };
         servers.extend(health.peers.alarms(&CHECKS).await);
 
         // A member that is down cannot report its own alarm.
         let engine = &self.node.router.engine;
-        let full_member = engine.capacity.full_member(engine.data_bytes()).map(|it| it.server);
-        servers.extend(full_member.filter(|member| !servers.contains(member)));
+        if let Some(member) = engine.capacity.full_member(engine.data_bytes())
+            && !servers.contains(&member.server)
+        {
+            servers.push(member.server);
+        }
         servers
     }
 
     /// Returns the known etcd client URLs of all servers.
     pub(super) async fn client_urls(&self) -> BTreeMap<Server, String> {
-        let this_server = (self.node.settings.me, self.node.settings.etcd.clone());
-        let addresses =
-            self.node.health.peers.etcd_addresses().await.into_iter().chain([this_server]);
-        let url = |address| format!("{}://{address}", self.scheme());
-        addresses.filter_map(|(server, address)| Some((server, url(address?)))).collect()
+        let mut addresses = self.node.health.peers.etcd_addresses().await;
+        addresses.insert(self.node.settings.me, self.node.settings.etcd.clone());
+
+        let mut urls = BTreeMap::new();
+        for (server, address) in addresses {
+            if let Some(address) = address {
+                urls.insert(server, format!("{}://{address}", self.scheme()));
+            }
+        }
+        urls
     }
 }
 
@@ -167,8 +174,11 @@ impl ServerContext {
         self.execute(Command::Do(operation)).await
     }
 
-    pub(crate) async fn find(&self, read: Read, serializable: bool) -> Result<Answer, Status> {
-        let consistency = if serializable { Consistency::Stale } else { Consistency::Strong };
+    pub(crate) async fn find(
+        &self,
+        read: Read,
+        consistency: Consistency,
+    ) -> Result<Answer, Status> {
         Ok(self.session.clone().find(context(), read, consistency).await??)
     }
 }

@@ -15,6 +15,11 @@ use kv_store::{
     Relation, Revision, Txn,
 };
 
+// The values of etcd's enumerations. `messages.rs` has their names.
+const EVENT_PUT: i32 = 0;
+pub(crate) const EVENT_DELETE: i32 = 1;
+const SORT_DESCEND: i32 = 2;
+
 /// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from
 /// `key` onwards.
 pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
@@ -65,6 +70,7 @@ impl ToOperation for RangeRequest {
 /// Converts a range request to a store read.
 pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
     let non_zero = |revision: Revision| (revision != 0).then_some(revision);
+    // The numbers are the positions in `SortTarget`.
     let field = match range.sort_target {
         1 => Field::Version,
         2 => Field::Created,
@@ -72,14 +78,15 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
         4 => Field::Value,
         _ => Field::Key,
     };
-    let is_descending = range.sort_order == 2;
+    let is_descending = range.sort_order == SORT_DESCEND;
+    // The store returns pairs in ascending key order anyway.
+    let needs_sorting = field != Field::Key || is_descending;
 
     Ok(Read {
         keys: required_keys(&range.key, &range.range_end)?,
         revision: Some(range.revision).filter(|revision| *revision > 0),
         limit: u64::try_from(range.limit).ok().filter(|limit| *limit > 0),
-        // The store returns pairs in key order anyway.
-        order: (field != Field::Key || is_descending).then_some((field, is_descending)),
+        order: if needs_sorting { Some((field, is_descending)) } else { None },
         modified: (non_zero(range.min_mod_revision), non_zero(range.max_mod_revision)),
         created: (non_zero(range.min_create_revision), non_zero(range.max_create_revision)),
         without_values: range.keys_only,
@@ -101,8 +108,8 @@ impl ToOperation for PutRequest {
 
         Ok(Operation::Put(Put {
             key: (&self.key).into(),
-            value: (!self.ignore_value).then(|| (&self.value).into()),
-            lease: (!self.ignore_lease).then_some(self.lease),
+            value: if self.ignore_value { None } else { Some((&self.value).into()) },
+            lease: if self.ignore_lease { None } else { Some(self.lease) },
             previous: self.prev_kv,
         }))
     }
@@ -121,6 +128,7 @@ impl ToOperation for TxnRequest {
     }
 }
 
+/// Converts a transaction. Nested ones may have only as many operations as it leaves of the limit.
 fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
@@ -145,6 +153,7 @@ fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status>
     }
 }
 
+/// Converts a comparison. The numbers are the positions in `CompareResult` and `CompareTarget`.
 fn condition(compare: &Compare) -> Result<kv_store::Compare, Status> {
     Ok(kv_store::Compare {
         keys: required_keys(&compare.key, &compare.range_end)?,
@@ -178,14 +187,14 @@ pub(crate) fn pair(pair: Pair) -> KeyValue {
 
 /// Converts an event to an etcd message, including the previous pair if requested.
 pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
-    let to_previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
+    let to_previous = |old: Option<Pair>| if with_previous { old.map(pair) } else { None };
     match event {
         kv_store::Event::Put(new, old) => {
-            Event { r#type: 0, kv: Some(pair(new)), prev_kv: to_previous(old) }
+            Event { r#type: EVENT_PUT, kv: Some(pair(new)), prev_kv: to_previous(old) }
         }
         kv_store::Event::Delete(key, mod_revision, old) => {
             let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };
-            Event { r#type: 1, kv: Some(kv), prev_kv: to_previous(old) }
+            Event { r#type: EVENT_DELETE, kv: Some(kv), prev_kv: to_previous(old) }
         }
     }
 }

@@ -2,8 +2,9 @@
 //! share their keys and values with the store until then.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::convert;
+use crate::etcd::convert::{self, EVENT_DELETE};
 use crate::etcd::exchange::ResponseStream;
+use crate::etcd::framing::PREFIX_BYTES;
 use crate::etcd::messages::{
     DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse, WatchResponse,
 };
@@ -26,13 +27,54 @@ const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// How long a caller may leave a chunk unread while other reads wait for memory.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
+// Protobuf's wire types. A field starts with `number << 3 | wire type`.
+const VARINT: u8 = 0;
+const LENGTH_DELIMITED: u8 = 2;
+
+/// The numbers of the fields that are encoded by hand. They must match `messages.rs`.
+mod field {
+    // `KeyValue`
+    pub(super) const KEY: u8 = 1;
+    pub(super) const CREATE_REVISION: u8 = 2;
+    pub(super) const MOD_REVISION: u8 = 3;
+    pub(super) const VERSION: u8 = 4;
+    pub(super) const VALUE: u8 = 5;
+    pub(super) const LEASE: u8 = 6;
+    // `Event`
+    pub(super) const EVENT_TYPE: u8 = 1;
+    pub(super) const EVENT_KV: u8 = 2;
+    pub(super) const EVENT_PREV_KV: u8 = 3;
+    // `ResponseOp`
+    pub(super) const RESPONSE_RANGE: u8 = 1;
+    pub(super) const RESPONSE_PUT: u8 = 2;
+    pub(super) const RESPONSE_DELETE_RANGE: u8 = 3;
+    pub(super) const RESPONSE_TXN: u8 = 4;
+    // `TxnResponse` and `WatchResponse`
+    pub(super) const TXN_RESPONSES: u8 = 3;
+    pub(super) const WATCH_EVENTS: u8 = 11;
+}
+
+/// The field of a response that contains its pairs.
+struct PairsField {
+    number: u8,
+    /// The JSON before and after the pairs.
+    json_start: &'static str,
+    json_end: &'static str,
+}
+
+const RANGE_KVS: PairsField = PairsField { number: 2, json_start: r#","kvs":["#, json_end: "]" };
+const PUT_PREV_KV: PairsField =
+    PairsField { number: 2, json_start: r#","prev_kv":"#, json_end: "" };
+const DELETE_PREV_KVS: PairsField =
+    PairsField { number: 3, json_start: r#","prev_kvs":["#, json_end: "]" };
+
 /// Returns the encoded length of a field with content of this length, and a number below 16.
 fn field_length(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
 
 fn start_field(field: u8, length: usize, buffer: &mut Vec<u8>) {
-    buffer.push(field << 3 | 2);
+    buffer.push(field << 3 | LENGTH_DELIMITED);
     encode_varint(length as u64, buffer);
 }
 
@@ -44,21 +86,28 @@ fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) ->
     bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
 }
 
-fn encode_pair(field: u8, pair: &Pair, buffer: &mut Vec<u8>) {
-    start_field(field, pair_length(pair), buffer);
-    for (field, bytes) in [(1, &pair.key), (5, &pair.value)] {
-        if !bytes.is_empty() {
-            start_field(field, bytes.len(), buffer);
-            buffer.extend_from_slice(bytes);
-        }
+/// Writes a pair as a field with this number. Protobuf omits empty and zero values.
+fn encode_pair(number: u8, pair: &Pair, buffer: &mut Vec<u8>) {
+    start_field(number, pair_length(pair), buffer);
+    encode_bytes(field::KEY, &pair.key, buffer);
+    encode_bytes(field::VALUE, &pair.value, buffer);
+    encode_integer(field::CREATE_REVISION, pair.created, buffer);
+    encode_integer(field::MOD_REVISION, pair.modified, buffer);
+    encode_integer(field::VERSION, pair.version, buffer);
+    encode_integer(field::LEASE, pair.lease, buffer);
+}
+
+fn encode_bytes(field: u8, bytes: &[u8], buffer: &mut Vec<u8>) {
+    if !bytes.is_empty() {
+        start_field(field, bytes.len(), buffer);
+        buffer.extend_from_slice(bytes);
     }
-    for (field, number) in
-        [(2, pair.created), (3, pair.modified), (4, pair.version), (6, pair.lease)]
-    {
-        if number != 0 {
-            buffer.push(field << 3);
-            encode_varint(number as u64, buffer);
-        }
+}
+
+fn encode_integer(field: u8, value: i64, buffer: &mut Vec<u8>) {
+    if value != 0 {
+        buffer.push(field << 3 | VARINT);
+        encode_varint(value as u64, buffer);
     }
 }
 
@@ -68,15 +117,18 @@ fn with_parts<T>(event: &Event, f: impl FnOnce(&[u8], &Pair, Option<&Pair>) -> T
         Event::Put(new, old) => f(&[], new, old.as_ref()),
         Event::Delete(key, modified, old) => {
             let deleted = Pair { key: key.clone(), modified: *modified, ..Pair::default() };
-            f(&[1 << 3, 1], &deleted, old.as_ref())
+            f(&[field::EVENT_TYPE << 3 | VARINT, EVENT_DELETE as u8], &deleted, old.as_ref())
         }
     }
 }
 
 fn event_content_length(event: &Event, with_previous: bool) -> usize {
     with_parts(event, |kind, new, old| {
-        let pairs = [new].into_iter().chain(old.filter(|_| with_previous));
-        kind.len() + pairs.map(|pair| field_length(pair_length(pair))).sum::<usize>()
+        let mut length = kind.len() + field_length(pair_length(new));
+        if with_previous && let Some(old) = old {
+            length += field_length(pair_length(old));
+        }
+        length
     })
 }
 
@@ -86,12 +138,12 @@ pub(crate) fn event_length(event: &Event, with_previous: bool) -> usize {
 }
 
 fn encode_event(event: &Event, with_previous: bool, buffer: &mut Vec<u8>) {
-    start_field(11, event_content_length(event, with_previous), buffer);
+    start_field(field::WATCH_EVENTS, event_content_length(event, with_previous), buffer);
     with_parts(event, |kind, new, old| {
         buffer.extend(kind);
-        encode_pair(2, new, buffer);
-        if let Some(old) = old.filter(|_| with_previous) {
-            encode_pair(3, old, buffer);
+        encode_pair(field::EVENT_KV, new, buffer);
+        if with_previous && let Some(old) = old {
+            encode_pair(field::EVENT_PREV_KV, old, buffer);
         }
     });
 }
@@ -104,17 +156,28 @@ fn write_json(value: &impl Serialize, buffer: &mut Vec<u8>) {
 fn open(is_json: bool, head: &(impl Message + Serialize), buffer: &mut Vec<u8>) {
     if is_json {
         write_json(head, buffer);
+        // Remove the closing brace.
         buffer.pop();
     } else {
         head.encode_raw(buffer);
     }
 }
 
+/// Pairs that have not been encoded yet.
+struct PairList {
+    /// The encoded bytes between the previous list and this one.
+    before: Vec<u8>,
+    /// The field number of each pair.
+    field: u8,
+    pairs: Vec<Pair>,
+}
+
 /// An answer in which everything but the pairs has been encoded.
 #[derive(Default)]
 struct Outline {
-    /// The lists of pairs, each with the bytes before it and its field number.
-    lists: Vec<(Vec<u8>, u8, Vec<Pair>)>,
+    is_json: bool,
+    lists: Vec<PairList>,
+    /// The encoded bytes after the last list.
     tail: Vec<u8>,
     /// The length of the lists and the bytes before them, as protobuf.
     lists_length: usize,
@@ -122,86 +185,82 @@ struct Outline {
 
 impl Outline {
     fn new(is_json: bool, done: Done, header: Option<ResponseHeader>) -> Outline {
-        let mut outline = Outline::default();
+        let mut outline = Outline { is_json, ..Outline::default() };
         let tail = &mut outline.tail;
         match done {
             Done::Read(ReadResult { pairs, more, count }) => {
                 let count = count as i64;
                 open(is_json, &RangeResponse { header, kvs: Vec::new(), more, count }, tail);
-                outline.add_pairs(is_json, 2, [r#","kvs":["#, "]"], pairs);
+                outline.add_pairs(RANGE_KVS, pairs);
             }
             Done::Put(old) => {
                 open(is_json, &PutResponse { header, prev_kv: None }, tail);
-                outline.add_pairs(is_json, 2, [r#","prev_kv":"#, ""], old.into_iter().collect());
+                outline.add_pairs(PUT_PREV_KV, old.into_iter().collect());
             }
             Done::Delete(count, old) => {
                 let deleted = count as i64;
                 open(is_json, &DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() }, tail);
-                outline.add_pairs(is_json, 3, [r#","prev_kvs":["#, "]"], old);
+                outline.add_pairs(DELETE_PREV_KVS, old);
             }
             Done::Txn(succeeded, answers) => {
                 open(is_json, &TxnResponse { header, succeeded, responses: Vec::new() }, tail);
-                outline.add_answers(is_json, answers);
+                outline.add_answers(answers);
             }
             Done::Settled => unreachable!("only operations have pairs"),
         }
-        outline.add_json(is_json, &["}"]);
+        outline.add_json(&["}"]);
         outline
     }
 
-    /// Adds the only list of an answer that is not a transaction. In protobuf, it has the number
-    /// `field`; in JSON, it is between `before` and `after`.
-    fn add_pairs(
-        &mut self,
-        is_json: bool,
-        field: u8,
-        [before, after]: [&str; 2],
-        pairs: Vec<Pair>,
-    ) {
+    /// Adds the only list of an answer that is not a transaction.
+    fn add_pairs(&mut self, field: PairsField, pairs: Vec<Pair>) {
         if pairs.is_empty() {
             return;
         }
-        self.add_json(is_json, &[before]);
+        self.add_json(&[field.json_start]);
         let lengths = pairs.iter().map(|pair| field_length(pair_length(pair)));
         self.lists_length = self.tail.len() + lengths.sum::<usize>();
-        self.lists.push((take(&mut self.tail), field, pairs));
-        self.add_json(is_json, &[after]);
+        self.lists.push(PairList { before: take(&mut self.tail), field: field.number, pairs });
+        self.add_json(&[field.json_end]);
     }
 
-    fn add_json(&mut self, is_json: bool, texts: &[&str]) {
-        if is_json {
+    /// Adds these texts if the answer is JSON.
+    fn add_json(&mut self, texts: &[&str]) {
+        if self.is_json {
             self.tail.extend(texts.iter().flat_map(|text| text.bytes()));
         }
     }
 
-    fn add_answers(&mut self, is_json: bool, answers: Vec<Answer>) {
+    /// Adds the answers to the operations of a transaction.
+    fn add_answers(&mut self, answers: Vec<Answer>) {
+        let is_json = self.is_json;
         let count = answers.len();
         for (number, Answer { revision, done }) in (1..).zip(answers) {
             // Here etcd's header contains only the revision, and for a transaction not even that.
-            let (field, name, revision) = match done {
-                Done::Read(_) => (1, "range", revision),
-                Done::Put(_) => (2, "put", revision),
-                Done::Delete(..) => (3, "delete_range", revision),
-                _ => (4, "txn", 0),
+            let (inner_field, name, revision) = match done {
+                Done::Read(_) => (field::RESPONSE_RANGE, "range", revision),
+                Done::Put(_) => (field::RESPONSE_PUT, "put", revision),
+                Done::Delete(..) => (field::RESPONSE_DELETE_RANGE, "delete_range", revision),
+                _ => (field::RESPONSE_TXN, "txn", 0),
             };
             let header = ResponseHeader { revision, ..ResponseHeader::default() };
             let mut inner = Outline::new(is_json, done, Some(header));
 
             let separator = if number == 1 { r#","responses":["# } else { "," };
-            self.add_json(is_json, &[separator, r#"{"response_"#, name, r#"":"#]);
+            self.add_json(&[separator, r#"{"response_"#, name, r#"":"#]);
             if !is_json {
-                start_field(3, field_length(inner.length()), &mut self.tail);
-                start_field(field, inner.length(), &mut self.tail);
+                start_field(field::TXN_RESPONSES, field_length(inner.length()), &mut self.tail);
+                start_field(inner_field, inner.length(), &mut self.tail);
             }
 
             // What has been encoded so far comes before the first of the inner lists.
-            if let Some((before, ..)) = inner.lists.first_mut() {
+            if let Some(PairList { before, .. }) = inner.lists.first_mut() {
                 self.lists_length += self.tail.len() + inner.lists_length;
                 before.splice(..0, take(&mut self.tail));
             }
             self.lists.append(&mut inner.lists);
             self.tail.append(&mut inner.tail);
-            self.add_json(is_json, &[if number == count { "}]" } else { "}" }]);
+            self.add_json(&[if number == count { "}]" } else { "}" }]);
         }
     }
 
@@ -246,8 +305,10 @@ async fn unless_stalled<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> R
 
 /// An item of the list that ends a response.
 pub(crate) trait ListItem {
-    /// The number and the name of the list's field.
-    const FIELD: (u8, &str);
+    /// The number of the list's field in protobuf.
+    const FIELD_NUMBER: u8;
+    /// The name of the list's field in JSON.
+    const FIELD_NAME: &str;
 
     fn protobuf(&self) -> Cow<'_, [u8]>;
 
@@ -282,11 +343,12 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         Ok(())
     }
 
+    /// Writes gRPC's prefix for an uncompressed message of this length. JSON has no prefix.
     fn start_message(&mut self, length: usize) -> Result<(), Status> {
         if !R::IS_JSON {
             let message = "the response exceeds gRPC's limit of 4 GiB; request fewer keys";
             let too_large = |_| Status::new(Code::ResourceExhausted, message);
-            self.buffer.reserve(length.min(CHUNK_BYTES) + 5);
+            self.buffer.reserve(length.min(CHUNK_BYTES) + PREFIX_BYTES);
             self.buffer.push(0);
             self.buffer.extend(u32::try_from(length).map_err(too_large)?.to_be_bytes());
         }
@@ -296,23 +358,35 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     /// Sends the response to a range, a deletion or a transaction.
     pub(crate) async fn answer(mut self, Answer { revision, done }: Answer) -> Result<(), Status> {
         let pacer = &self.ctx.replica()?.pacer;
-        let (header, count) = (self.ctx.header(revision), pair_count(&done));
-        let (unsent, is_json) = (pacer.unsent::<Pair>(count), R::IS_JSON);
-        let outline = move || Outline::new(is_json, done, header);
-        let outline = if count < LARGE_RESULT { outline() } else { off_thread(outline).await? };
+        let header = self.ctx.header(revision);
+        let count = pair_count(&done);
+        let unsent = pacer.unsent::<Pair>(count);
+        let is_json = R::IS_JSON;
 
+        // Encode everything but the pairs, on another thread if there are many.
+        let outline = if count < LARGE_RESULT {
+            Outline::new(is_json, done, header)
+        } else {
+            off_thread(move || Outline::new(is_json, done, header)).await?
+        };
+
+        // Unless the response is small, wait until the connection has room for it.
         let mut permit = None;
         if outline.length() > SMALL_RESPONSE_BYTES {
             let senders = self.ctx.connection.senders.clone();
             permit = Box::pin(unless_stalled(pacer, senders.acquire_owned())).await?.ok();
         }
+
+        // Encode the pairs, and send each chunk when it is full.
         self.start_message(outline.length())?;
-        for (before, field, pairs) in outline.lists {
+        for PairList { before, field, pairs } in outline.lists {
             self.buffer.extend(before);
             for (index, pair) in pairs.into_iter().enumerate() {
                 self.make_room().await?;
                 if is_json {
-                    self.buffer.extend((index > 0).then_some(b','));
+                    if index > 0 {
+                        self.buffer.push(b',');
+                    }
                     write_json(&convert::pair(pair), &mut self.buffer);
                 } else {
                     encode_pair(field, &pair, &mut self.buffer);
@@ -320,6 +394,8 @@ impl<'a, R: ResponseStream> Output<'a, R> {
             }
         }
         drop(unsent);
+
+        // Send the last chunk, which releases the permit once it has left the server.
         self.buffer.extend(outline.tail);
         let bytes = match (self.buffer, permit) {
             (bytes, Some(_permit)) => Bytes::from_owner(Chunk { bytes, _permit }),
@@ -335,7 +411,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         items: Vec<T>,
     ) -> Result<(), Status> {
         let _unsent = self.ctx.replica()?.pacer.unsent::<T>(items.len());
-        let (field, name) = T::FIELD;
+        let name = T::FIELD_NAME;
         let length: usize = items.iter().map(|item| field_length(item.protobuf().len())).sum();
         self.start_message(head.encoded_len() + length)?;
         open(R::IS_JSON, head, &mut self.buffer);
@@ -348,7 +424,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
                 write_json(&item.json(), &mut self.buffer);
             } else {
                 let bytes = item.protobuf();
-                start_field(field, bytes.len(), &mut self.buffer);
+                start_field(T::FIELD_NUMBER, bytes.len(), &mut self.buffer);
                 self.buffer.extend_from_slice(&bytes);
             }
         }
@@ -384,22 +460,26 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     pub(crate) async fn events(
         &mut self,
         head: &WatchResponse,
-        (events, length): (&[Event], usize),
+        events: &[Event],
+        length: usize,
         with_previous: bool,
     ) -> Result<(), Status> {
         self.make_room().await?;
         self.start_message(head.encoded_len() + length)?;
-        self.buffer.extend(if R::IS_JSON { &br#"{"result":"#[..] } else { &[] });
+        if R::IS_JSON {
+            self.buffer.extend_from_slice(br#"{"result":"#);
+        }
         open(R::IS_JSON, head, &mut self.buffer);
+
         for (index, event) in events.iter().enumerate() {
             self.make_room().await?;
             let buffer = &mut self.buffer;
             if R::IS_JSON {
                 buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());
                 write_json(&convert::event(event.clone(), with_previous), buffer);
-                continue;
+            } else {
+                encode_event(event, with_previous, buffer);
             }
-            encode_event(event, with_previous, buffer);
         }
         if R::IS_JSON {
             self.buffer.extend(if events.is_empty() { "}}\n" } else { "]}}\n" }.bytes());

@@ -72,13 +72,10 @@ impl<'a> Body<'a> {
             );
             return Err(Status::new(Code::ResourceExhausted, message));
         }
-        if let missing_bytes @ 1.. = length.saturating_sub(rest.len()) {
+        let missing_bytes = length.saturating_sub(rest.len());
+        if missing_bytes > 0 {
             if length > SMALL_REQUEST_BYTES && self.upload.is_none() {
-                self.upload = self.ctx.admit_upload(length);
-                match self.upload {
-                    Some(_) => self.buffer.reserve(missing_bytes),
-                    None => (self.buffer, self.refused_bytes) = (BytesMut::new(), missing_bytes),
-                }
+                self.begin_upload(length, missing_bytes);
             }
             return Ok(None);
         }
@@ -93,23 +90,47 @@ impl<'a> Body<'a> {
             _ => Err(malformed_error(format!("received unexpected payload format {flag}"))),
         }
     }
+
+    /// Reserves memory for the rest of a large message. If there is none, refuses the message.
+    fn begin_upload(&mut self, length: usize, missing_bytes: usize) {
+        self.upload = self.ctx.admit_upload(length);
+        if self.upload.is_some() {
+            self.buffer.reserve(missing_bytes);
+        } else {
+            self.buffer = BytesMut::new();
+            self.refused_bytes = missing_bytes;
+        }
+    }
 }
 
 /// Counts the fields of a transaction (at an even depth) or of an operation, with those of nested
 /// transactions. A field of two bytes takes hundreds once it is decoded.
 fn count_fields(mut message: &[u8], depth: u32) -> usize {
+    /// The decoder rejects anything deeper.
+    const MAX_DEPTH: u32 = 100;
+    const TXN_SUCCESS: u32 = 2;
+    const TXN_FAILURE: u32 = 3;
+    const OPERATION_TXN: u32 = 4;
+
     let mut count = 0;
-    while let Ok((tag, wire_type)) = decode_key(&mut message)
-        && let mut field = message
-        && skip_field(wire_type, tag, &mut message, DecodeContext::default()).is_ok()
-    {
-        // The decoder rejects anything deeper.
-        let is_nested = matches!((depth % 2, tag), (0, 2 | 3) | (1, 4)) && depth < 100;
-        if is_nested && wire_type == WireType::LengthDelimited && decode_varint(&mut field).is_ok()
-        {
-            count += count_fields(&field[..field.len() - message.len()], depth + 1);
+    while let Ok((tag, wire_type)) = decode_key(&mut message) {
+        // Skip the field, but remember where it starts.
+        let mut field = message;
+        if skip_field(wire_type, tag, &mut message, DecodeContext::default()).is_err() {
+            break;
         }
         count += 1;
+
+        // Descend from a transaction to its operations, and from an operation to its transaction.
+        let is_nested = match depth % 2 {
+            0 => tag == TXN_SUCCESS || tag == TXN_FAILURE,
+            _ => tag == OPERATION_TXN,
+        };
+        if is_nested && depth < MAX_DEPTH && wire_type == WireType::LengthDelimited {
+            let Ok(_length) = decode_varint(&mut field) else { continue };
+            let content = &field[..field.len() - message.len()];
+            count += count_fields(content, depth + 1);
+        }
     }
     count
 }
@@ -194,6 +215,7 @@ impl RequestStream for Body<'_> {
 pub(super) fn encode_frames(responses: &[impl Message], length: usize) -> Bytes {
     let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + length);
     for response in responses {
+        // Leave room for the prefix, and fill in the length afterwards.
         let start = bytes.len() + PREFIX_BYTES;
         bytes.resize(start, 0);
         // `encode` would compute the length again.

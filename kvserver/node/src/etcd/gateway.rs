@@ -93,25 +93,27 @@ async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Bo
         ctx.authorize(Requirement::Login).await?;
     }
 
-    let (content_type, (status, body)) = match path {
-        "/version" => (
-            JSON,
-            (
-                StatusCode::OK,
-                format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"{CLUSTER_VERSION}"}}"#),
-            ),
-        ),
-        "/health" => (JSON, ctx.health(query).await),
+    match path {
+        "/version" => {
+            let body = format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"{CLUSTER_VERSION}"}}"#);
+            Ok(text_response(StatusCode::OK, JSON, body))
+        }
+        "/health" => {
+            let (status, body) = ctx.health(query).await;
+            Ok(text_response(status, JSON, body))
+        }
         "/metrics" => {
             let status = ctx.node_status().await;
-            let text = ctx.with_store(|store| {
-                ctx.session.node.router.engine.meter.metrics.render_for_etcd(&status, store)
-            })?;
-            (HeaderValue::from_static(Format::Text.content_type()), (StatusCode::OK, text))
+            let metrics = &ctx.session.node.router.engine.meter.metrics;
+            let body = ctx.with_store(|store| metrics.render_for_etcd(&status, store))?;
+            let content_type = HeaderValue::from_static(Format::Text.content_type());
+            Ok(text_response(StatusCode::OK, content_type, body))
         }
-        _ => (TEXT, ctx.probe(path, query).await.ok_or(Status::new(Code::NotFound, "Not Found"))?),
-    };
-    Ok(text_response(status, content_type, body))
+        _ => match ctx.probe(path, query).await {
+            Some((status, body)) => Ok(text_response(status, TEXT, body)),
+            None => Err(Status::new(Code::NotFound, "Not Found")),
+        },
+    }
 }
 
 pub(crate) async fn handle<B>(ctx: ServerContext, request: Request<B>) -> Response<Body>
@@ -127,10 +129,12 @@ where
         return response.unwrap_or_else(|error| error_response(&error));
     }
 
-    let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
-        return error_response(&Status::new(Code::NotFound, "Not Found"));
+    let method = match methods::method_for_path(path) {
+        Some(name) if *method == Method::POST => name,
+        _ => return error_response(&Status::new(Code::NotFound, "Not Found")),
     };
-    // Otherwise any web page could send requests to a server running on the visitor's machine.
+    // Refuse browsers. Otherwise any web page could send requests to a server that is running on
+    // the visitor's machine.
     if request.headers().contains_key("origin") {
         let message =
             "requests from web pages are not accepted here; use the server's native HTTP API";
@@ -149,6 +153,7 @@ where
     }
 }
 
+/// Reads a request's body. Refuses a large one if other uploads have used up the memory.
 async fn read_body<B>(ctx: &ServerContext, body: B) -> Result<Bytes, Status>
 where
     B: hyper::body::Body,
@@ -157,19 +162,29 @@ where
     let mut body = pin!(Limited::new(body, MAX_BODY_BYTES));
     let max_length = hyper::body::Body::size_hint(&*body).upper();
     let max_length = max_length.map_or(MAX_BODY_BYTES, |length| length as usize);
-    let (mut buffer, mut upload) = (Some(Vec::new()), None);
+
+    let mut buffer = Vec::new();
+    let mut upload = None;
+    let mut is_refused = false;
     while let Some(frame) = receive(upload.as_ref(), body.frame()).await? {
         let frame =
-            frame.map_err(|error| Status::invalid(format!("cannot read the body: {error}")));
+            frame.map_err(|error| Status::invalid(format!("cannot read the body: {error}")))?;
+        let Ok(chunk) = frame.into_data() else { continue };
         // A refused body is read to its end, or its sender might not see the response.
-        let (Ok(chunk), Some(bytes)) = (frame?.into_data(), &mut buffer) else { continue };
-        bytes.put(chunk);
-        if bytes.len() > SMALL_REQUEST_BYTES && upload.is_none() {
+        if is_refused {
+            continue;
+        }
+
+        buffer.put(chunk);
+        if buffer.len() > SMALL_REQUEST_BYTES && upload.is_none() {
             upload = ctx.admit_upload(max_length);
-            buffer = buffer.filter(|_| upload.is_some());
+            if upload.is_none() {
+                is_refused = true;
+                buffer = Vec::new();
+            }
         }
     }
-    Ok(buffer.ok_or(NodeError::Busy)?.into())
+    if is_refused { Err(NodeError::Busy.into()) } else { Ok(buffer.into()) }
 }
 
 /// Sends the responses as they are produced, one per line if the method streams. The first response
@@ -199,6 +214,8 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
     if !is_complete {
         tokio::task::spawn_local(work);
     }
+
+    // Send a complete response at once. Otherwise choose the status of the stream.
     let status = match &first {
         Some(Ok(body)) if is_complete && !is_streaming => {
             return text_response(StatusCode::OK, JSON, body.clone());
@@ -211,27 +228,27 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
         _ => StatusCode::OK,
     };
 
-    let frames = futures::stream::iter(first).chain(receiver).map(|line| {
-        let line = line.unwrap_or_else(|error| {
-            let status = error.code.http_status();
-            let code = error.code as u16;
-            let error = json!({
-                "grpc_code": code,
-                "http_code": status.as_u16(),
-                "message": error.text,
-                "http_status": status.canonical_reason(),
-            });
-            format!("{}\n", json!({"error": error})).into()
-        });
-        Ok(Frame::data(line))
-    });
-
+    let lines = futures::stream::iter(first).chain(receiver);
+    let frames = lines.map(|line| Ok(Frame::data(line.unwrap_or_else(error_line))));
     let mut response = Response::new(BodyExt::boxed(StreamBody::new(frames)));
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", JSON);
     // Otherwise nginx would buffer the lines.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
+}
+
+/// Returns the line that ends a stream with an error.
+fn error_line(error: Status) -> Bytes {
+    let status = error.code.http_status();
+    let code = error.code as u16;
+    let details = json!({
+        "grpc_code": code,
+        "http_code": status.as_u16(),
+        "message": error.text,
+        "http_status": status.canonical_reason(),
+    });
+    format!("{}\n", json!({"error": details})).into()
 }
 
 /// The messages in a body, in order.
@@ -270,13 +287,14 @@ impl ResponseStream for JsonStream {
     }
 
     async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
-        let (is_large, is_streaming) =
-            (response.encoded_len() > LARGE_RESPONSE_BYTES, self.is_streaming);
+        let is_large = response.encoded_len() > LARGE_RESPONSE_BYTES;
+        let is_streaming = self.is_streaming;
         let encode = move || {
             let text = serde_json::to_string(&response).expect("messages can be written as JSON");
             if is_streaming { format!("{{\"result\":{text}}}\n") } else { text }
         };
-        self.send_bytes(if is_large { off_thread(encode).await? } else { encode() }.into()).await
+        let text = if is_large { off_thread(encode).await? } else { encode() };
+        self.send_bytes(text.into()).await
     }
 
     async fn disconnected(&mut self) {

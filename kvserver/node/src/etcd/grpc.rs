@@ -56,6 +56,7 @@ const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 // A name that is passed as text would be parsed for every call.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+const STATUS_OK: HeaderValue = HeaderValue::from_static("0");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
 /// Serves a connection until it ends.
@@ -94,10 +95,12 @@ pub(crate) async fn serve(
     }
 }
 
+/// Handles one HTTP/2 request.
 async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
 
+    // Pass anything that is not gRPC to the gateway.
     let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     let Some(subtype) = content_type.and_then(|name| name.strip_prefix(b"application/grpc")) else {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
@@ -109,6 +112,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
         return;
     };
 
+    // Accept only protobuf, which is also the default, with or without parameters.
     if !matches!(subtype.strip_prefix(b"+proto").unwrap_or(subtype), [] | [b';', ..]) {
         return responses.reject(StatusCode::UNSUPPORTED_MEDIA_TYPE);
     }
@@ -116,6 +120,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
         return responses.reject(StatusCode::METHOD_NOT_ALLOWED);
     }
 
+    // Run the call, and end the stream with its status.
     let ctx = ctx.for_request(&head.headers);
     let result = async {
         let call = Call {
@@ -205,7 +210,9 @@ impl Reply {
     fn end(&mut self, result: Result<(), Status>) -> Result<(), h2::Error> {
         let mut trailers = HeaderMap::with_capacity(2);
         match result {
-            Ok(()) => drop(trailers.insert(STATUS, HeaderValue::from_static("0"))),
+            Ok(()) => {
+                trailers.insert(STATUS, STATUS_OK);
+            }
             Err(Status { code, text }) => {
                 trailers.insert(STATUS, HeaderValue::from(code as u16));
                 trailers.insert("grpc-message", encode_header_value(&text));

@@ -14,6 +14,25 @@ fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a s
     pairs.filter(move |(key, _)| *key == name).map(|(_, value)| value)
 }
 
+/// Returns the checks that a path selects, or `None` if it is not a path of health checks.
+fn select_checks(path: &str, query: &str) -> Option<Vec<&'static str>> {
+    let mut segments = path.get(1..)?.splitn(2, '/');
+    let mut checks = match segments.next()? {
+        "livez" => LIVENESS_CHECKS.to_vec(),
+        "readyz" => READINESS_CHECKS.to_vec(),
+        _ => return None,
+    };
+
+    if let Some(name) = segments.next() {
+        let check = checks.into_iter().find(|check| *check == name)?;
+        return Some(vec![check]);
+    }
+    for excluded in query_values(query, "exclude") {
+        checks.retain(|check| *check != excluded);
+    }
+    Some(checks)
+}
+
 impl ServerContext {
     fn has_leader(&self) -> bool {
         self.replica().is_ok_and(|replica| replica.raft().state().leader_id.is_some())
@@ -36,50 +55,36 @@ impl ServerContext {
             self.problem("linearizable_read").await
         };
 
-        let status =
-            if problem.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        (
-            status,
-            json!({"health": problem.is_none().to_string(), "reason": problem.unwrap_or_default()})
-                .to_string(),
-        )
+        let is_healthy = problem.is_none();
+        let status = if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        let body = json!({"health": is_healthy.to_string(), "reason": problem.unwrap_or_default()});
+        (status, body.to_string())
     }
 
     /// Runs the checks of `/livez` or `/readyz`, or the one that a longer path names. Returns
     /// `None` for other paths.
     pub(crate) async fn probe(&self, path: &str, query: &str) -> Option<(StatusCode, String)> {
-        let (kind, name) = path
-            .get(1..)?
-            .split_once('/')
-            .map_or((&path[1..], None), |(kind, name)| (kind, Some(name)));
-        let mut checks = match kind {
-            "livez" => LIVENESS_CHECKS.to_vec(),
-            "readyz" => READINESS_CHECKS.to_vec(),
-            _ => return None,
-        };
-        match name {
-            Some(name) => checks = vec![checks.into_iter().find(|check| *check == name)?],
-            None => checks
-                .retain(|check| query_values(query, "exclude").all(|excluded| excluded != *check)),
-        }
-
         let mut lines = String::new();
         let mut has_failed = false;
-        for check in checks {
-            let problem = self.problem(check).await;
-            has_failed |= problem.is_some();
-            lines += &problem.map_or(format!("[+]{check} ok\n"), |error| {
-                format!("[-]{check} failed: {error}\n")
-            });
+        for check in select_checks(path, query)? {
+            match self.problem(check).await {
+                None => lines += &format!("[+]{check} ok\n"),
+                Some(error) => {
+                    lines += &format!("[-]{check} failed: {error}\n");
+                    has_failed = true;
+                }
+            }
         }
 
-        Some(match query_values(query, "verbose").next() {
-            _ if has_failed => (StatusCode::SERVICE_UNAVAILABLE, lines + "\n"),
-            Some(_) => (StatusCode::OK, lines + "ok\n"),
-            None => (StatusCode::OK, "ok\n".to_owned()),
-        })
+        if has_failed {
+            return Some((StatusCode::SERVICE_UNAVAILABLE, lines + "\n"));
+        }
+        let is_verbose = query_values(query, "verbose").next().is_some();
+        let body = if is_verbose { lines + "ok\n" } else { "ok\n".to_owned() };
+        Some((StatusCode::OK, body))
     }
 
+    /// Runs one check. Returns why it has failed, if it has.
     async fn problem(&self, check: &str) -> Option<String> {
         match check {
             "serializable_read" => self.replica().err().map(|status| status.text.into_owned()),

@@ -10,6 +10,7 @@ use crate::etcd::messages::{
     RangeRequest, RequestOp, TxnRequest,
 };
 use crate::etcd::status::Status;
+use kv_cluster::protocol::Consistency;
 use kv_store::{Answer, Command, CommandError, Done, Operation, Requirement, Revision};
 use std::pin::pin;
 
@@ -42,8 +43,9 @@ impl ServerContext {
         range: &RangeRequest,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let work = pin!(self.find(read(range)?, range.serializable));
-        self.respond(!range.range_end.is_empty(), work, responses).await
+        let consistency = if range.serializable { Consistency::Stale } else { Consistency::Strong };
+        let is_scan = !range.range_end.is_empty();
+        self.respond(is_scan, pin!(self.find(read(range)?, consistency)), responses).await
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {

@@ -83,6 +83,7 @@ impl ServerContext {
             let remaining = self.session.clone().remaining(context(), request.ID).await?;
             let has_keys = request.keys && remaining.is_some();
             let keys = if has_keys { self.attached_keys(request.ID).await? } else { Vec::new() };
+            // etcd reports a lease that does not exist with a TTL of -1.
             Ok((remaining.unwrap_or((-1, 0)), keys))
         });
         let ((TTL, grantedTTL), keys) = run_cancellable(responses, read).await?;
@@ -125,7 +126,8 @@ impl ServerContext {
 struct AttachedKey(kv_store::Bytes);
 
 impl ListItem for AttachedKey {
-    const FIELD: (u8, &str) = (5, "keys");
+    const FIELD_NUMBER: u8 = 5;
+    const FIELD_NAME: &str = "keys";
 
     fn protobuf(&self) -> Cow<'_, [u8]> {
         Cow::Borrowed(&self.0)
@@ -137,7 +139,8 @@ impl ListItem for AttachedKey {
 }
 
 impl ListItem for LeaseStatus {
-    const FIELD: (u8, &str) = (2, "leases");
+    const FIELD_NUMBER: u8 = 2;
+    const FIELD_NAME: &str = "leases";
 
     fn protobuf(&self) -> Cow<'_, [u8]> {
         self.encode_to_vec().into()
@@ -155,6 +158,7 @@ pub(crate) async fn keep_alive(
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     while let Some(LeaseKeepAliveRequest { ID }) = requests.next().await? {
+        // Add the renewals that have already arrived, so that one confirmation serves them all.
         let mut leases = vec![ID];
         let mut error = None;
         while leases.len() < MAX_RENEWAL_BATCH && error.is_none() {
@@ -177,7 +181,9 @@ pub(crate) async fn keep_alive(
         let to_response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
         responses.send_all(leases.into_iter().zip(seconds).map(to_response).collect()).await?;
         // The renewals before an unreadable message still count.
-        error.map_or(Ok(()), Err)?;
+        if let Some(error) = error {
+            return Err(error);
+        }
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use crate::etcd::messages::{
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_store::{
     Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
     Relation, Requirement, Revision, Txn,
@@ -46,15 +46,11 @@ fn queue_keys(name: &[u8]) -> Keys {
     Keys::with_prefix(&[name, b"/"].concat())
 }
 
-/// Returns a read for the oldest key under a name.
-fn read_oldest_key(name: &[u8]) -> Read {
-    Read { order: Some((Field::Created, false)), limit: Some(1), ..Read::of(queue_keys(name)) }
-}
-
-fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
+/// Returns the first pair in the answer to a read.
+fn first_pair(answer: Answer) -> Option<Pair> {
     match answer.done {
-        Done::Read(result) => (answer.revision, result.pairs.into_iter().next()),
-        _ => (answer.revision, None),
+        Done::Read(result) => result.pairs.into_iter().next(),
+        _ => None,
     }
 }
 
@@ -99,18 +95,29 @@ impl Drop for QueuePosition {
 }
 
 impl ServerContext {
+    /// Reads the oldest key under a name, which is the holder's. Also returns the read's revision.
+    async fn read_holder(&self, name: &[u8]) -> Result<(Revision, Option<Pair>), Status> {
+        let is_descending = false;
+        let order = Some((Field::Created, is_descending));
+        let read = Read { order, limit: Some(1), ..Read::of(queue_keys(name)) };
+        let answer = self.find(read, Consistency::Strong).await?;
+        Ok((answer.revision, first_pair(answer)))
+    }
+
     /// Adds this lease to the queue under a name, or returns its existing position.
     async fn enqueue(
         &self,
         name: &[u8],
-        lease: LeaseId,
+        mut lease: LeaseId,
         value: &Bytes,
     ) -> Result<QueuePosition, Status> {
-        let lease = if lease == 0 { self.create_lease(0, LEASE_SECONDS).await?.0 } else { lease };
-        let key = Bytes::from(
-            [name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat(),
-        );
+        if lease == 0 {
+            (lease, _) = self.create_lease(0, LEASE_SECONDS).await?;
+        }
+        let suffix = format!("/{}", kv_cluster::json::format_lease_id(lease));
+        let key = Bytes::from([name, suffix.as_bytes()].concat());
 
+        // Create the key, or read it if it exists. A missing key has the create revision 0.
         let put = Put {
             key: (&key).into(),
             value: Some(value.into()),
@@ -126,7 +133,7 @@ impl ServerContext {
         let answer = self.perform(Operation::Txn(txn)).await?;
         let revision = answer.revision;
         let Done::Txn(is_new, answers) = answer.done else { return Err(expired_error()) };
-        let existing = answers.into_iter().next().and_then(|answer| first_pair(answer).1);
+        let existing = answers.into_iter().next().and_then(first_pair);
         let created = if is_new { revision } else { existing.ok_or_else(expired_error)?.created };
         Ok(QueuePosition { ctx: self.clone(), key, created, lease, delete_on_drop: is_new })
     }
@@ -134,7 +141,7 @@ impl ServerContext {
     /// Waits until this position reaches the front of the queue.
     async fn wait_for(&self, name: &[u8], position: &mut QueuePosition) -> Result<(), Status> {
         loop {
-            let (revision, holder) = first_pair(self.find(read_oldest_key(name), false).await?);
+            let (revision, holder) = self.read_holder(name).await?;
             // A newer key can be at the front only if this position's key has been deleted.
             let holder = holder
                 .filter(|holder| holder.created <= position.created)
@@ -147,6 +154,7 @@ impl ServerContext {
                 };
             }
 
+            // Wait until the holder's key changes.
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
             let replica = self.replica()?;
@@ -156,7 +164,8 @@ impl ServerContext {
                 () = self.wait_for_shutdown() => {
                     // The key must be gone before the client joins the queue again through another
                     // server.
-                    if std::mem::take(&mut position.delete_on_drop) {
+                    if position.delete_on_drop {
+                        position.delete_on_drop = false;
                         self.perform(position.delete_operation()).await?;
                     }
                     return Err(NodeError::Stopping.into());
@@ -238,8 +247,7 @@ impl ServerContext {
     }
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
-        let (revision, leader) =
-            first_pair(self.find(read_oldest_key(&election.name), false).await?);
+        let (revision, leader) = self.read_holder(&election.name).await?;
         let kv = leader.map(pair).ok_or_else(no_leader_error)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
@@ -253,7 +261,7 @@ impl ServerContext {
         let LeaderRequest { name } = requests.single_message().await?;
         let mut last_sent: Option<KeyValue> = None;
         loop {
-            let (revision, leader) = first_pair(self.find(read_oldest_key(&name), false).await?);
+            let (revision, leader) = self.read_holder(&name).await?;
             let leader = leader.map(pair);
             if leader.is_some() && leader != last_sent {
                 responses

@@ -21,15 +21,24 @@ pub(crate) const VERSION: &str = "3.5.30";
 pub(crate) const CLUSTER_VERSION: &str = "3.5.0";
 /// The alarm for a full disk or a reached memory quota.
 const NO_SPACE: i32 = 1;
+/// The alarm type in a request for all alarms.
+const ANY_ALARM: i32 = 0;
+// The actions of an alarm request.
+const GET: i32 = 0;
+const ACTIVATE: i32 = 1;
 
 impl ServerContext {
     pub(crate) async fn status(&self, _: &StatusRequest) -> Result<StatusResponse, Status> {
         let status = self.node_status().await;
         let is_learner =
             status.members.iter().any(|member| member.server == self.me && !member.votes);
-        let no_leader = status.leader.is_none().then(|| "etcdserver: no leader".to_owned());
-        let full_servers = self.session.full_servers().await.into_iter();
-        let alarms = full_servers.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
+        let mut errors = Vec::new();
+        if status.leader.is_none() {
+            errors.push("etcdserver: no leader".to_owned());
+        }
+        for Server(id) in self.session.full_servers().await {
+            errors.push(format!("memberID:{id} alarm:NOSPACE "));
+        }
         let bytes = self.with_store(Store::bytes)? as i64;
 
         Ok(StatusResponse {
@@ -40,7 +49,7 @@ impl ServerContext {
             raftIndex: status.commit_index,
             raftTerm: status.term,
             raftAppliedIndex: status.applied_index,
-            errors: no_leader.into_iter().chain(alarms).collect(),
+            errors,
             dbSizeInUse: bytes,
             isLearner: is_learner,
         })
@@ -48,16 +57,16 @@ impl ServerContext {
 
     /// NOSPACE is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
-        self.authorize(if request.action == 0 { Requirement::Login } else { Requirement::Root })
-            .await?;
-        if request.action == 1 {
+        let is_get = request.action == GET;
+        self.authorize(if is_get { Requirement::Login } else { Requirement::Root }).await?;
+        if request.action == ACTIVATE {
             return Err(Status::unsupported(
                 "alarms cannot be changed by clients: the server raises NOSPACE while its disk is \
                  nearly full or its data has reached the memory quota",
             ));
         }
 
-        let wants_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
+        let wants_alarms = is_get && matches!(request.alarm, ANY_ALARM | NO_SPACE);
         let full_servers =
             if wants_alarms { self.session.full_servers().await } else { Vec::new() };
         let alarm_for = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
@@ -87,13 +96,19 @@ impl ServerContext {
         let last_revision = history.head.revision;
         let compacted = history.head.compacted;
         let revision = if request.revision > 0 { request.revision } else { last_revision };
-        // Even dropping the history takes too long for the server's thread.
-        let hash = off_thread(move || match revision {
-            _ if revision < compacted => Err(CommandError::Compacted(compacted)),
-            _ if revision > last_revision => Err(CommandError::Future(last_revision)),
-            _ => Ok(history.hash(revision)),
-        });
-        let hash = hash.await??;
+
+        // Check the revision on the other thread too, because even dropping the history takes too
+        // long for the server's thread.
+        let work = move || {
+            if revision < compacted {
+                Err(CommandError::Compacted(compacted))
+            } else if revision > last_revision {
+                Err(CommandError::Future(last_revision))
+            } else {
+                Ok(history.hash(revision))
+            }
+        };
+        let hash = off_thread(work).await??;
         let compact_revision = if compacted > 0 { compacted } else { -1 };
         Ok(HashKVResponse { header: self.header(last_revision), hash, compact_revision })
     }
@@ -105,13 +120,8 @@ impl ServerContext {
         let bad_transferee_error =
             || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
         let server = member_id(request.targetID).map_err(|_| bad_transferee_error())?;
-        if !self
-            .node_status()
-            .await
-            .members
-            .iter()
-            .any(|member| member.server == server && member.votes)
-        {
+        let members = self.node_status().await.members;
+        if !members.iter().any(|member| member.server == server && member.votes) {
             return Err(bad_transferee_error());
         }
 

@@ -31,10 +31,11 @@ fn check_urls(
     announcements: &Announcements,
 ) -> Result<(), Status> {
     let addresses: Option<Vec<&str>> = urls.iter().map(|url| address_of(url)).collect();
-    let addresses = addresses.filter(|addresses| !addresses.is_empty());
-    for address in
-        addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))?
-    {
+    let Some(addresses) = addresses.filter(|addresses| !addresses.is_empty()) else {
+        return Err(Status::invalid("etcdserver: given member URLs are invalid"));
+    };
+
+    for address in addresses {
         let owners = running_members
             .iter()
             .filter(|member| member.address == address)
@@ -63,6 +64,7 @@ impl ServerContext {
         let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
         added.retain(|server, _| running_members.iter().all(|member| member.server != *server));
 
+        // List the running members with any URLs that were announced for them, and then the others.
         let running_members = running_members.into_iter().map(|member| Member {
             ID: member.server.0.into(),
             name: member.server.to_string(),
@@ -128,19 +130,16 @@ impl ServerContext {
         let (running_members, _) = self.current_members().await?;
         let update = |announcements: &mut Announcements| {
             let urls = request.peerURLs.clone();
-            match (
-                running_members.iter().find(|member| member.server == server),
-                announcements.added.get_mut(&server),
-            ) {
-                (Some(member), _) => drop(
-                    announcements
-                        .moved
-                        .insert(server, MovedMember { from: member.address.clone(), urls }),
-                ),
-                (None, Some(added)) => added.urls = urls,
-                (None, None) => return Err(not_found()),
+            if let Some(member) = running_members.iter().find(|member| member.server == server) {
+                let moved = MovedMember { from: member.address.clone(), urls };
+                announcements.moved.insert(server, moved);
+            } else if let Some(added) = announcements.added.get_mut(&server) {
+                added.urls = urls;
+            } else {
+                return Err(not_found());
             }
 
+            // Check the URLs against those of all other members.
             let mut others = announcements.clone();
             others.added.remove(&server);
             check_urls(&request.peerURLs, Some(server), &running_members, &others)

@@ -12,6 +12,7 @@ use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
 use kv_store::Requirement;
 use kv_store::auth::AuthError;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
@@ -104,24 +105,28 @@ async fn dispatch_with_limits(
     }
 
     // Changes of membership and leadership must not stop halfway.
-    let is_limited = || {
-        !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader")
+    let timeout = match call.timeout {
+        Some(_) if call.method.starts_with("etcdserverpb.Cluster/") => None,
+        Some(_) if call.method.ends_with("/MoveLeader") => None,
+        timeout => timeout,
     };
     let deadline = async {
-        match call.timeout.filter(|_| is_limited()) {
+        match timeout {
             Some(Duration::ZERO) => {}
             Some(timeout) => sleep(timeout).await,
             None => pending().await,
         }
     };
 
+    // Boxed, to keep unary calls small.
+    let interruption = async { Box::pin(stream_interrupted(ctx, call)).await };
+
     // Pinned here, because `select!` would copy it.
     let handler = pin!(dispatch(ctx, call.method, requests, responses));
     tokio::select! {
         biased;
         () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
-        // Boxed, to keep unary calls small.
-        error = async { Box::pin(stream_interrupted(ctx, call)).await }, if is_streaming(call.method) => Err(error),
+        error = interruption, if is_streaming(call.method) => Err(error),
         result = handler => result,
     }
 }
@@ -149,21 +154,25 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
 
 /// Completes when this server has had no leader for a while.
 async fn leader_lost<M: Machine>(replica: &Replica<M>) {
-    let wait_for_leader = |is_known: bool| async move {
-        loop {
-            let moved = replica.raft().moved();
-            if replica.raft().state().leader_id.is_some() == is_known {
-                return;
-            }
-            moved.await;
-        }
-    };
-
     loop {
-        wait_for_leader(false).await;
-        if timeout(LEADER_TIMEOUT, wait_for_leader(true)).await.is_err() {
+        wait_for_leader_id(replica, Option::is_none).await;
+        if timeout(LEADER_TIMEOUT, wait_for_leader_id(replica, Option::is_some)).await.is_err() {
             return;
         }
+    }
+}
+
+/// Waits until this server's view of the leader meets a condition.
+async fn wait_for_leader_id<M: Machine>(
+    replica: &Replica<M>,
+    condition: fn(&Option<Server>) -> bool,
+) {
+    loop {
+        let moved = replica.raft().moved();
+        if condition(&replica.raft().state().leader_id) {
+            return;
+        }
+        moved.await;
     }
 }
 
@@ -198,6 +207,7 @@ fn audited_action(method: &str) -> Option<&'static str> {
     }
 }
 
+/// Runs one of the frequent methods, or passes the call on to [`dispatch_others`].
 async fn dispatch(
     ctx: &ServerContext,
     method: &str,
@@ -223,6 +233,7 @@ async fn dispatch(
     }
 }
 
+/// Checks what a method requires of its caller, and runs it.
 async fn dispatch_others(
     ctx: &ServerContext,
     method: &str,

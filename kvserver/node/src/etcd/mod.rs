@@ -77,7 +77,8 @@ impl EtcdServer {
         let cluster = xxh3_64(cluster.as_bytes());
         let methods = methods::metrics(&metrics.etcd);
         let scans = Semaphore::new(MAX_SCANS);
-        let (upload_bytes, is_stopping) = (Rc::default(), Sender::new(false));
+        let upload_bytes = Rc::default();
+        let is_stopping = Sender::new(false);
         EtcdServer(Rc::new(Shared { methods, cluster, me, scans, upload_bytes, is_stopping }))
     }
 
@@ -96,6 +97,7 @@ impl EtcdServer {
         session: Session,
         mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     ) -> io::Result<()> {
+        // Read until the bytes either are HTTP/2's preface, or differ from it.
         let mut prefix = Vec::with_capacity(PREFACE.len());
         while prefix.len() < PREFACE.len() && PREFACE.starts_with(&prefix) {
             let mut rest = (&mut stream).take((PREFACE.len() - prefix.len()) as u64);
@@ -108,7 +110,8 @@ impl EtcdServer {
             }
         }
 
-        let (ranges, senders) = (Semaphore::new(MAX_RANGES), Semaphore::new(MAX_SENDERS).into());
+        let ranges = Semaphore::new(MAX_RANGES);
+        let senders = Semaphore::new(MAX_SENDERS).into();
         let connection = Rc::new(ConnectionLimits { ranges, senders });
         let ctx = ServerContext { session, shared: self.0, connection };
         let stream = PrefixedStream::new(prefix, stream);

@@ -56,6 +56,11 @@ const BATCH_BYTES: usize = QUEUE_BYTES / 2;
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
 /// The interval between progress notifications on an idle watch, if requested.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
+/// The ID in a response that belongs to no particular watch.
+const NO_WATCH: i64 = -1;
+// The filters that a watch can ask for.
+const NO_PUT: i32 = 0;
+const NO_DELETE: i32 = 1;
 
 #[derive(Default)]
 struct QueuedResponse {
@@ -65,7 +70,13 @@ struct QueuedResponse {
     ids: Vec<i64>,
     accepts_fragments: bool,
     with_previous: bool,
-    _room: Option<(OwnedSemaphorePermit, Unsent)>,
+    _room: Option<Room>,
+}
+
+/// The memory that a response counts for until it has been written.
+struct Room {
+    _in_stream: OwnedSemaphorePermit,
+    _in_server: Unsent,
 }
 
 /// A request to a group's task, which handles it between two revisions.
@@ -85,11 +96,17 @@ struct Group {
     task: AbortHandle,
 }
 
+struct Watch {
+    group: Rc<Group>,
+    /// Counts the watch in the metrics.
+    _counted: Counted,
+}
+
 /// The watches on one stream.
 struct Stream<'a> {
     ctx: &'a ServerContext,
-    watches: BTreeMap<i64, (Rc<Group>, Counted)>,
-    /// The newest group of each kind.
+    watches: BTreeMap<i64, Watch>,
+    /// The newest group for each [`Group::key`].
     groups: BTreeMap<Vec<u8>, Rc<Group>>,
     tasks: JoinSet<()>,
     next_id: i64,
@@ -155,6 +172,7 @@ impl QueuedResponse {
         ctx: &ServerContext,
         output: &mut Output<'_, R>,
     ) -> Result<(), Status> {
+        // Encode a small protobuf response only once for all watches.
         let lengths = self.events.iter().map(|event| event_length(event, self.with_previous));
         let is_shared = !R::IS_JSON
             && self.ids.len() > 1
@@ -162,21 +180,10 @@ impl QueuedResponse {
             && lengths.sum::<usize>() <= MAX_RESPONSE_BYTES;
         if is_shared {
             output.events_for_all(&self.head, &self.events, self.with_previous, &self.ids).await?;
-        }
-
-        for id in self.ids.iter().filter(|_| !is_shared) {
-            let mut rest = &self.events[..];
-            loop {
-                let (count, length) = self.measure(rest, &ctx.replica()?.pacer).await;
-                let part;
-                (part, rest) = rest.split_at(count);
-                let [last, next] =
-                    [part.last(), rest.first()].map(|event| event.map(Event::revision));
-                (self.head.watch_id, self.head.fragment) = (*id, next.is_some() && next == last);
-                output.events(&self.head, (part, length), self.with_previous).await?;
-                if rest.is_empty() {
-                    break;
-                }
+        } else {
+            for index in 0..self.ids.len() {
+                self.head.watch_id = self.ids[index];
+                self.write_in_parts(ctx, output).await?;
             }
         }
 
@@ -187,17 +194,46 @@ impl QueuedResponse {
         Ok(())
     }
 
+    /// Writes the events for one watch, in as many responses as their size requires.
+    async fn write_in_parts<R: ResponseStream>(
+        &mut self,
+        ctx: &ServerContext,
+        output: &mut Output<'_, R>,
+    ) -> Result<(), Status> {
+        let mut rest = &self.events[..];
+        loop {
+            let (count, length) = self.measure(rest, &ctx.replica()?.pacer).await;
+            let part = &rest[..count];
+            rest = &rest[count..];
+
+            // A response is a fragment if the next one continues its last revision.
+            self.head.fragment = match (part.last(), rest.first()) {
+                (Some(last), Some(next)) => last.revision() == next.revision(),
+                _ => false,
+            };
+            output.events(&self.head, part, length, self.with_previous).await?;
+            if rest.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
     /// Returns how many of these events belong in the next response, and their length.
     async fn measure(&self, events: &[Event], pacer: &Pacer) -> (usize, usize) {
-        let (mut length, mut last) = (0, 0);
+        let mut length = 0;
+        let mut last_revision = 0;
         for (count, event) in events.iter().enumerate() {
             let added = event_length(event, self.with_previous);
-            if (event.revision() > last && length >= MAX_RESPONSE_BYTES)
-                || (self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES)
-            {
+            let is_full = event.revision() > last_revision && length >= MAX_RESPONSE_BYTES;
+            let ends_fragment =
+                self.accepts_fragments && count > 0 && length + added > MAX_FRAGMENT_BYTES;
+            if is_full || ends_fragment {
                 return (count, length);
             }
-            (length, last) = (length + added, event.revision());
+            length += added;
+            last_revision = event.revision();
+
+            // Let other tasks run after the first step, and then at longer intervals.
             if count % LARGE_RESULT == STEP {
                 pacer.turn().await;
             }
@@ -219,7 +255,7 @@ impl Stream<'_> {
         }
 
         if let Some(cancel) = request.cancel_request
-            && let Some((group, _)) = self.watches.remove(&cancel.watch_id)
+            && let Some(Watch { group, .. }) = self.watches.remove(&cancel.watch_id)
         {
             self.leave(&group, cancel.watch_id);
             let header = self.ctx.current_header();
@@ -236,14 +272,15 @@ impl Stream<'_> {
         if request.progress_request.is_some() {
             self.ctx.authorize(Requirement::Login).await?;
             let header = self.ctx.header(self.last_sent_revision().await?);
-            self.send(WatchResponse { header, watch_id: -1, ..WatchResponse::default() }).await;
+            self.send(WatchResponse { header, watch_id: NO_WATCH, ..WatchResponse::default() })
+                .await;
         }
         Ok(())
     }
 
     /// Returns the revision up to which all watches have sent their events.
     async fn last_sent_revision(&self) -> Result<Revision, Status> {
-        let mut revisions = self.watches.values().map(|(group, _)| {
+        let mut revisions = self.watches.values().map(|Watch { group, .. }| {
             let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
             let _ = group.requests.send(Request::Progress(requester));
@@ -258,6 +295,7 @@ impl Stream<'_> {
         Ok(last.min(self.ctx.with_store(Store::revision)?))
     }
 
+    /// Starts a watch and confirms it, or tells the caller why it is refused.
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
         if create.start_revision <= 0 && self.ctx.replica()?.raft().state().leader_id.is_some() {
             // Start after the latest write in the cluster. Without a leader, start after the latest
@@ -272,7 +310,8 @@ impl Stream<'_> {
         let end = &create.range_end[..];
         let keys = convert::keys(start_key, end);
 
-        let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
+        // Check the caller's permission, and then the request.
+        let checked = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
         {
             Err(NodeError::Auth(error))
                 if error.needs_login() && self.ctx.session.lacks_certificate() =>
@@ -294,12 +333,12 @@ impl Stream<'_> {
             }
             Ok(caller) => Ok(caller),
         };
-        let caller = match caller {
+        let caller = match checked {
             Ok(caller) => caller,
             Err(cancel_reason) => {
                 let refusal = WatchResponse {
                     header,
-                    watch_id: -1,
+                    watch_id: NO_WATCH,
                     cancel_reason,
                     ..WatchResponse::default()
                 };
@@ -308,16 +347,7 @@ impl Stream<'_> {
             }
         };
 
-        let id = match create.watch_id {
-            0 => {
-                while self.watches.contains_key(&self.next_id) {
-                    self.next_id += 1;
-                }
-                self.next_id += 1;
-                self.next_id - 1
-            }
-            id => id,
-        };
+        let id = if create.watch_id == 0 { self.assign_id() } else { create.watch_id };
 
         // Confirm the watch before it joins a group, so that the confirmation precedes its events.
         self.send(WatchResponse {
@@ -332,8 +362,19 @@ impl Stream<'_> {
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
         let group = self.join(id, create, keys, caller, from).await;
-        self.watches.insert(id, (group, Counted::new(&metrics(self.ctx).watchers, 1)));
+        let _counted = Counted::new(&metrics(self.ctx).watchers, 1);
+        self.watches.insert(id, Watch { group, _counted });
         Ok(())
+    }
+
+    /// Returns the next ID that the caller has not chosen for a watch itself.
+    fn assign_id(&mut self) -> i64 {
+        while self.watches.contains_key(&self.next_id) {
+            self.next_id += 1;
+        }
+        let id = self.next_id;
+        self.next_id += 1;
+        id
     }
 
     /// Adds a watch to an existing group if possible, or starts a new one.
@@ -445,7 +486,7 @@ impl RunningGroup {
     async fn queue(&self, response: QueuedResponse) {
         // This fails if the stream is about to end.
         let Ok(slot) = self.responses.reserve().await else { return };
-        // Only now, so that no event follows the response to a cancellation.
+        // Read the IDs only now, so that no event follows the response to a cancellation.
         slot.send(QueuedResponse { ids: self.ids.borrow().iter().copied().collect(), ..response });
     }
 
@@ -461,19 +502,25 @@ impl RunningGroup {
         let mut events = watcher.read(replica).await?;
         let has_events = !events.is_empty();
         if !self.create.filters.is_empty() {
-            let kind = |event: &Event| i32::from(matches!(event, Event::Delete(..)));
-            events.retain(|event| !self.create.filters.contains(&kind(event)));
+            events.retain(|event| match event {
+                Event::Put(..) => !self.create.filters.contains(&NO_PUT),
+                Event::Delete(..) => !self.create.filters.contains(&NO_DELETE),
+            });
         }
         if events.is_empty() {
             return Ok(has_events);
         }
 
+        // Estimate the batch's size from its first events, and give back the room it does not need.
         let sizes = events.iter().take(STEP).map(|event| event_length(event, true));
         let bytes = events.len() * size_of::<Event>() + sizes.sum::<usize>();
         drop(room.split(BATCH_BYTES.saturating_sub(bytes)));
         self.queue(QueuedResponse {
             head: WatchResponse { header: self.ctx.current_header(), ..WatchResponse::default() },
-            _room: Some((room, replica.pacer.unsent::<Event>(events.len()))),
+            _room: Some(Room {
+                _in_stream: room,
+                _in_server: replica.pacer.unsent::<Event>(events.len()),
+            }),
             events,
             ids: Vec::new(),
             accepts_fragments: self.create.fragment,

@@ -62,7 +62,8 @@ pub(super) fn assemble(
     let meter = store.meter.clone();
     let migration_index = store.migration_index.clone();
 
-    let caller = Dialer {
+    // Start Raft and the service on top of it.
+    let dialer = Dialer {
         settings: &settings,
         recorder: host.recorder(),
         admission: &admission,
@@ -74,16 +75,19 @@ pub(super) fn assemble(
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let next_snapshot = NextSnapshot::new(wal.snapshots(), snapshot);
     let capacity = Rc::new(Capacity::new(&settings, wal.clone(), meter.metrics.clone()));
-    let backend = start_backend(&caller, host.clone(), store, next_snapshot.clone(), &capacity)?;
+    let backend = start_backend(&dialer, host.clone(), store, next_snapshot.clone(), &capacity)?;
     let engine = Engine { backend, meter, wal, capacity };
-    // A trace is left to the judge, and a lesson breaks Raft's rules on purpose.
+
+    // Let Raft check its own invariants, unless the judge will check a trace, or a lesson breaks
+    // them on purpose.
     if settings.trace.is_none() && settings.raft_config([]).unsafe_mode.is_none() {
         engine.raft().check_invariants();
     }
     // Cannot fail: nothing else sets it.
     let _ = admission.raft.set(engine.raft().clone());
 
-    let peers = Rc::new(caller.peers(engine.raft().clone()));
+    // Create the components that use the service.
+    let peers = Rc::new(dialer.peers(engine.raft().clone()));
     let router = Rc::new(Router::new(host.clone(), engine.clone(), peers.clone()));
     let members = Rc::new(Members::new(settings.clone(), router.clone(), peers.clone()));
     let migration = Rc::new(Migration {
@@ -183,22 +187,22 @@ fn open_admission(
 
 /// Starts Raft with this cluster's service.
 fn start_backend(
-    caller: &Dialer<'_>,
+    dialer: &Dialer<'_>,
     host: Rc<dyn Host>,
     store: NodeStore,
     next_snapshot: NextSnapshot,
     capacity: &Rc<Capacity>,
 ) -> Result<Backend, StartError> {
-    let settings = caller.settings;
+    let settings = dialer.settings;
     let me = settings.me;
     let config =
-        settings.raft_config(caller.admission.address_book.initial_members.iter().copied());
+        settings.raft_config(dialer.admission.address_book.initial_members.iter().copied());
     let meter = store.meter.clone();
     let store = Box::new(store);
 
-    Ok(match caller.admission.address_book.service {
+    Ok(match dialer.admission.address_book.service {
         Service::Lab => {
-            let connections = caller.lab_connections();
+            let connections = dialer.lab_connections();
             let limits = settings.limits();
             let hooks = Box::new(NodeHooks { meter, next_snapshot });
             Backend::Lab(KvServer::start_from(host, me, connections, config, limits, store, hooks)?)
@@ -215,7 +219,7 @@ fn start_backend(
                 traces_requests: settings.trace.is_some(),
             };
 
-            let connections = caller.store_connections();
+            let connections = dialer.store_connections();
             let store = StoreServer::start(
                 host,
                 me,
@@ -230,9 +234,9 @@ fn start_backend(
                 store.trace_requests();
             }
 
-            // A leader's handshake precedes its messages. The disk history in it is as new as the
-            // calls.
-            let disks = caller.admission.disks.clone();
+            // Use the newer calls only if the leader's handshake, which precedes its messages, had
+            // a disk history: a version that sends one also knows these calls.
+            let disks = dialer.admission.disks.clone();
             store.replica.set_version_check(move |leader| !disks.reports_history(leader));
             Backend::Store(store)
         }

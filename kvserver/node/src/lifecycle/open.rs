@@ -5,7 +5,7 @@ use crate::membership::join;
 use crate::membership::migration::record_migration;
 use crate::peers::address_book::{AddressBook, InitialCluster};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{read_cluster, require_snapshot};
+use crate::storage::cluster_files::{StoredCluster, read_cluster, require_snapshot};
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::DiskMachine;
 use crate::storage::meter::Meter;
@@ -13,7 +13,7 @@ use crate::storage::origin;
 use crate::storage::replay::{NodeStore, replay_committed};
 use crate::storage::stored_backup::remove_backup;
 use kv_http::metrics::Metrics;
-use raft::core::{Index, Saved, Server, Snap};
+use raft::core::{Index, Saved, Snap};
 use raft_wal::Wal;
 use std::sync::Arc;
 
@@ -28,6 +28,8 @@ pub struct OpenedState {
     pub(super) last_index: Index,
 }
 
+/// Reads the data directory. `peer_service` is the service that the other servers run, if an
+/// earlier start within this process has found that out.
 pub(super) async fn open(
     settings: &Settings,
     dir: &DataDir,
@@ -51,18 +53,15 @@ pub(super) async fn open(
         require_snapshot(dir, settings.me).map_err(failed_to("start"))?;
     }
 
+    // Determine the cluster. On its first start, a server learns of it from the servers that it
+    // joins, or creates it alone, or leaves it to the bootstrap.
     let stored_cluster = read_cluster(dir)
         .map_err(failed_to("read the cluster information in the data directory"))?;
 
-    // The server may have been started with the full member list before the cluster added it. In
-    // that case its data directory is still empty.
-    let was_never_added = |(initial_members, _): &(Vec<Server>, Service)| {
-        is_unused
-            && !settings.join.is_empty()
-            && initial_members.len() > 1
-            && initial_members.contains(&settings.me)
-    };
-    let initial = if stored_cluster.as_ref().is_some_and(|cluster| !was_never_added(cluster)) {
+    let has_cluster = stored_cluster
+        .as_ref()
+        .is_some_and(|cluster| !(is_unused && awaits_join(cluster, settings)));
+    let initial = if has_cluster {
         None
     } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
@@ -84,19 +83,24 @@ pub(super) async fn open(
         None
     };
 
+    // Apply the committed part of the log.
     let (store, snapshot) =
         replay_committed(wal.clone(), (saved, entries), settings, Meter::new(metrics))
             .map_err(failed_to("read the snapshot and the log"))?;
     let has_migrated = (1..=wal.committed_at_open()).contains(&store.migration_index.get());
 
-    // Determine the service.
-    let known_service = initial.as_ref().map(|initial| initial.service);
-    let known_service = known_service.or(stored_cluster.as_ref().map(|(_, service)| *service));
-    let known_service = known_service.or(has_entries.then_some(Service::Lab));
+    // Determine the service, and switch to the store if the cluster has migrated.
+    let known_service = match (&initial, &stored_cluster) {
+        (Some(initial), _) => Some(initial.service),
+        (None, Some(stored)) => Some(stored.service),
+        (None, None) if has_entries => Some(Service::Lab),
+        (None, None) => None,
+    };
     let mut service = Service::choose(settings.service, known_service, peer_service);
     if service == Service::Lab && (peer_service == Some(Service::Store) || has_migrated) {
         service = Service::Store;
-        let stored_cluster = stored_cluster.filter(|_| initial.is_none());
+        // With `initial`, the address book writes the cluster information below.
+        let stored_cluster = if initial.is_none() { stored_cluster } else { None };
         record_migration(dir, stored_cluster)
             .map_err(failed_to("record the migration to the store"))?;
     }
@@ -107,4 +111,12 @@ pub(super) async fn open(
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
 
     Ok(OpenedState { wal, address_book, store, snapshot, last_index })
+}
+
+/// Whether a server with an empty log has yet to join, although it has stored a cluster. It may
+/// have been started with the full member list before the cluster added it.
+fn awaits_join(stored: &StoredCluster, settings: &Settings) -> bool {
+    !settings.join.is_empty()
+        && stored.initial_members.len() > 1
+        && stored.initial_members.contains(&settings.me)
 }

@@ -71,7 +71,10 @@ impl Process {
     /// Returns an error if the directory cannot be used, or the cluster cannot be joined.
     pub async fn open(&mut self, dir: &DataDir) -> Result<OpenedState, StartError> {
         let has_backup = || stored_backup(dir).map(|digest| digest.is_some());
-        if !std::mem::replace(&mut self.has_opened, true) {
+
+        // On the first start, complete any restore from a backup.
+        if !self.has_opened {
+            self.has_opened = true;
             restore::complete(dir, &self.settings).await?;
             if has_backup().map_err(failed_to("read the data directory"))? {
                 // The data was restored from a backup after the server had been configured to join
@@ -80,6 +83,7 @@ impl Process {
             }
         }
 
+        // On a restart, do what the server has asked for.
         match self.next_start.take() {
             Some(NextStart::Service(service)) => self.peer_service = Some(service),
             Some(NextStart::Restore) => restore::create_cluster(dir, &self.settings).await?,
@@ -148,11 +152,9 @@ impl Process {
             return Err(StartError::Other(message));
         }
 
-        if let Err(error) = admission
-            .disks
-            .save()
-            .and_then(|()| origin::record_clean_shutdown(&admission.address_book.dir))
-        {
+        let dir = &admission.address_book.dir;
+        let recorded = admission.disks.save().and_then(|()| origin::record_clean_shutdown(dir));
+        if let Err(error) = recorded {
             tracing::warn!("cannot record the clean shutdown: {error}");
         }
 

@@ -16,7 +16,9 @@ use crate::membership::announcements::Announcements;
 use crate::requests::metadata::Metadata;
 use crate::secrets;
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{Marker, clear, read_marked_cluster, write_cluster};
+use crate::storage::cluster_files::{
+    Marker, StoredCluster, clear, read_marked_cluster, write_cluster,
+};
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
 use crate::storage::origin;
@@ -39,12 +41,8 @@ pub struct RecoveryReport {
     pub previous_voters: Vec<Server>,
 }
 
-/// Opens the data directory of a stopped server. Also returns the initial members of its cluster,
-/// and the service.
-pub(crate) fn open(
-    dir: &DataDir,
-    settings: &Settings,
-) -> Result<(Wal, (Vec<Server>, Service)), StartError> {
+/// Opens the data directory of a stopped server. Returns its log and its cluster.
+pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, StoredCluster), StartError> {
     let cluster = read_marked_cluster(dir, Some(Marker::Recovering))
         .map_err(failed_to("read the cluster information in the data directory"))?;
     let Some(cluster) = cluster else {
@@ -63,26 +61,25 @@ impl DataDir {
     /// # Errors
     /// Fails in the same cases.
     pub async fn recover(&self, settings: &Settings) -> Result<RecoveryReport, StartError> {
-        let (mut wal, (initial_members, service)) = open(self, settings)?;
+        let (mut wal, StoredCluster { initial_members, service }) = open(self, settings)?;
         let (saved, entries) = wal.load_lazily();
         let commit_index = wal.committed_at_open();
         let last_index = wal.last_index();
 
+        // Apply the whole log, committed or not, and follow its membership changes.
         let mut machine = rebuild_machine(&saved, saved.log.base().0, &wal.snapshots())
             .map_err(failed_to("read the snapshot"))?;
         let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
         let read = entries.read(|index, entry| {
-            members = entry.command.as_deref().and_then(members_in).or(members.take());
+            if let Some(new_members) = entry.command.as_deref().and_then(members_in) {
+                members = Some(new_members);
+            }
             machine.replay(index, &entry);
         });
         read.map_err(std::io::Error::other).map_err(failed_to("read the log"))?;
 
-        let previous_voters = members
-            .unwrap_or_else(|| Membership::of(initial_members))
-            .voters()
-            .iter()
-            .copied()
-            .collect();
+        let members = members.unwrap_or_else(|| Membership::of(initial_members));
+        let previous_voters = members.voters().iter().copied().collect();
 
         match service {
             // The server may have been down during the migration to the store.
@@ -91,6 +88,7 @@ impl DataDir {
         }
         let keys = machine.view().count();
 
+        // Start the new cluster from a snapshot that follows the last entry, in a new term.
         let position = (last_index + 1, saved.hard.term + 1);
         let name = format!("{}, recovered from {}", settings.cluster, settings.me);
         create_single_server_cluster(
@@ -132,6 +130,8 @@ pub(crate) async fn create_single_server_cluster(
     name: &str,
 ) -> Result<(), StartError> {
     let since_epoch = labrpc::system::unix_time();
+
+    // Remove what belongs to the previous cluster from a store, and move its revision ahead.
     let service = match &mut machine {
         DiskMachine::Store(log) => {
             // No cluster sustains a million writes per second, so this exceeds every revision in
@@ -141,8 +141,12 @@ pub(crate) async fn create_single_server_cluster(
             store.take_metadata(Announcements::NAME);
             store.replace_token_key(secrets::token_key());
             match marker {
-                Marker::Restoring if store.take_metadata(KEEP_REVISION).is_some() => {}
-                Marker::Restoring => store.start_from_backup(microseconds),
+                Marker::Restoring => {
+                    let keeps_revision = store.take_metadata(KEEP_REVISION).is_some();
+                    if !keeps_revision {
+                        store.start_from_backup(microseconds);
+                    }
+                }
                 // The other servers may have committed different entries.
                 Marker::Recovering => store.start_without_history(microseconds),
             }
@@ -159,6 +163,7 @@ pub(crate) async fn create_single_server_cluster(
     let result = write_cluster(dir, &[me], service, Some(&name)).and_then(|()| clear(dir));
     result.map_err(failed_to("store the new cluster's information"))?;
 
+    // Store the new term, and then the snapshot with this server as the only member.
     write_and_sync(&mut wal, vec![Write::Hard(Hard { term, vote: None })]).await?;
     let snapshot = wal.snapshots().write(index, term, |out| machine.save(out));
     let mut snapshot = snapshot.map_err(failed_to("write the snapshot"))?;

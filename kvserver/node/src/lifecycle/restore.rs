@@ -44,66 +44,67 @@ impl DataDir {
     /// # Errors
     /// Fails in the same cases.
     pub async fn restore(&self, settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
-        let dir = self;
-        let stored_cluster = read_cluster(dir)
-            .map_err(failed_to("read the cluster information in the data directory"))?;
-        let refuse = || {
-            let message = format!(
-                "{} already contains cluster data; choose another directory, or delete it",
-                settings.data.display()
-            );
-            Err(StartError::Other(message))
-        };
-        if stored_cluster.is_some()
-            || stored_backup(dir).map_err(failed_to("read the data directory"))?.is_some()
-        {
-            return refuse();
-        }
+        claim_directory(self, settings)?;
 
-        // Write the marker first, so that a server started after an interruption reports that the
-        // data is incomplete.
-        if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
-            let result = dir
-                .folder
-                .create(INCOMPLETE_FILE)
-                .and_then(|file| file.sync())
-                .and_then(|()| dir.folder.sync());
-            result.map_err(failed_to("store the backup"))?;
-        }
-
-        let mut wal = dir.open_log(settings)?;
-        // Early versions did not store the initial members.
-        if wal.load() != Saved::default() {
-            return refuse();
-        }
-        drop(wal);
-
-        let file = dir.folder.create(INCOMPLETE_FILE).map_err(failed_to("store the backup"))?;
+        // Validate the backup while copying it into the directory.
+        let store_error = || failed_to("store the backup");
+        let file = self.folder.create(INCOMPLETE_FILE).map_err(store_error())?;
         let mut tee = Tee {
             reader: backup,
             writer: BufWriter::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)),
             hasher: Xxh3Default::new(),
         };
-        let keys = crate::replication::load(&mut tee)
-            .map_err(failed_to("read the backup"))?
-            .machine
-            .store
-            .count();
+        let log = crate::replication::load(&mut tee).map_err(failed_to("read the backup"))?;
+        let keys = log.machine.store.count();
+        drop(log);
 
-        // Copy any bytes after the last key, too.
-        let result = io::copy(&mut tee, &mut io::sink())
-            .and_then(|_| tee.writer.flush())
-            .and_then(|()| file.sync());
-        let result = result.and_then(|()| {
-            dir.folder.rename(INCOMPLETE_FILE, &format!("{PREFIX}{:016x}", tee.hasher.digest()))
-        });
-        result.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
+        // Copy any bytes after the last key too, and make the file durable.
+        io::copy(&mut tee, &mut io::sink()).map_err(store_error())?;
+        tee.writer.flush().map_err(store_error())?;
+        file.sync().map_err(store_error())?;
+
+        // Give it its final name, which marks it as complete.
+        let name = format!("{PREFIX}{:016x}", tee.hasher.digest());
+        self.folder.rename(INCOMPLETE_FILE, &name).map_err(store_error())?;
+        self.folder.sync().map_err(store_error())?;
 
         if settings.members.len() == 1 {
-            create_cluster(dir, settings).await?;
+            create_cluster(self, settings).await?;
         }
         Ok(keys)
     }
+}
+
+/// Checks that a directory has no data. Marks an empty one as incomplete.
+fn claim_directory(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
+    let stored_cluster = read_cluster(dir)
+        .map_err(failed_to("read the cluster information in the data directory"))?;
+    if stored_cluster.is_some()
+        || stored_backup(dir).map_err(failed_to("read the data directory"))?.is_some()
+    {
+        return Err(in_use_error(settings));
+    }
+
+    // Write the marker before opening the log, so that a server started after an interruption
+    // reports that the data is incomplete.
+    if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
+        let synced = dir.folder.create(INCOMPLETE_FILE).and_then(|file| file.sync());
+        synced.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
+    }
+
+    // Check the log too, because early versions did not store the initial members.
+    let mut wal = dir.open_log(settings)?;
+    if wal.load() != Saved::default() {
+        return Err(in_use_error(settings));
+    }
+    Ok(())
+}
+
+fn in_use_error(settings: &Settings) -> StartError {
+    StartError::Other(format!(
+        "{} already contains cluster data; choose another directory, or delete it",
+        settings.data.display()
+    ))
 }
 
 /// Completes a prepared or interrupted restore when the server starts.

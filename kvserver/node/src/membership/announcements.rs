@@ -56,8 +56,9 @@ pub(crate) fn address_of(url: &str) -> Option<&str> {
     let (host, port) = address.rsplit_once(':')?;
     let is_host_char =
         |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
-    (!host.is_empty() && host.chars().all(is_host_char) && port.parse::<u16>().is_ok())
-        .then_some(address)
+    let is_valid =
+        !host.is_empty() && host.chars().all(is_host_char) && port.parse::<u16>().is_ok();
+    if is_valid { Some(address) } else { None }
 }
 
 impl Metadata for Announcements {
@@ -67,10 +68,11 @@ impl Metadata for Announcements {
 impl Announcements {
     /// Returns the ID for a new server. `known` are the current and former members.
     pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, IdsExhausted> {
-        let invited_servers =
-            self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));
-        let last = known.into_iter().chain(self.added.keys().copied()).chain(invited_servers).max();
-        last.and_then(|last| last.0.checked_add(1)).map(Server).ok_or(IdsExhausted)
+        let used_invitations = self.invitations.values().filter_map(|it| it.used.as_ref());
+        let invited = used_invitations.map(|(server, _)| *server);
+        let servers = known.into_iter().chain(self.added.keys().copied()).chain(invited);
+        let Server(highest) = servers.max().ok_or(IdsExhausted)?;
+        highest.checked_add(1).map(Server).ok_or(IdsExhausted)
     }
 
     /// Whether a server must not become a voter until it is promoted.
@@ -82,6 +84,6 @@ impl Announcements {
     pub(crate) fn added_at(&self, address: &str) -> Option<Server> {
         let has_address =
             |added: &AddedMember| added.urls.iter().any(|url| address_of(url) == Some(address));
-        self.added.iter().find_map(|(server, added)| has_address(added).then_some(*server))
+        self.added.iter().find(|(_, added)| has_address(added)).map(|(server, _)| *server)
     }
 }

@@ -73,7 +73,15 @@ struct NewServer<'a> {
     restored: Option<&'a str>,
 }
 
+/// Another server runs a different service.
+struct ServiceMismatch {
+    reason: String,
+    /// The service to adopt, if this server should switch.
+    switch_to: Option<Service>,
+}
+
 impl NewServer<'_> {
+    /// Decides the next step. The rules are tried in order, and the first that applies counts.
     fn decide(&self, responses: &Responses) -> NextStep {
         let NewServer { me, initial_members, .. } = self;
         let responders = || {
@@ -85,6 +93,7 @@ impl NewServer<'_> {
         let is_same_disk =
             |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
 
+        // Wait if an existing cluster knows this server with another disk.
         if let Some((server, _)) =
             created_views().find(|(_, view)| is_same_disk(view) == Some(false))
         {
@@ -96,6 +105,7 @@ impl NewServer<'_> {
             ));
         }
 
+        // Wait if this server has a backup, but another one has different data.
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
         let restored_views = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
         if let Some(own_name) = self.restored
@@ -110,12 +120,14 @@ impl NewServer<'_> {
             ));
         }
 
+        // Join a cluster that another server has created from a backup.
         if let Some((server, _)) =
             restored_views().find(|(_, view)| view.created && !view.initial_members.contains(me))
         {
             return NextStep::Join(*server);
         }
 
+        // Wait if another server belongs to a different cluster, or lists different members.
         if let Some((server, view)) =
             created_views().find(|(_, view)| !view.initial_members.contains(me))
         {
@@ -136,13 +148,13 @@ impl NewServer<'_> {
             ));
         }
 
-        // If no server in the cluster has this disk on record, then either none of them has seen
-        // this server, or they run an earlier version that does not record disk IDs. In that case,
-        // all servers must respond.
+        // Follow a cluster that has this disk on record. If none of its servers has, then either
+        // none has seen this server, or they run an earlier version that does not record disk IDs.
         if created_views().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
 
+        // Everything else requires a response from all servers that are not excluded.
         let mut reasons = Vec::new();
         for (server, response) in responses {
             if let Err(reason) = response
@@ -159,26 +171,28 @@ impl NewServer<'_> {
             ));
         }
 
-        match restored_views().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
-            // When an operator has excluded servers, this server does not wait for the first one.
-            Some(first)
-                if first == *me
-                    || (self.restored.is_some() && !self.excluded_servers.is_empty()) =>
-            {
+        // If any server has a backup, the first of them restores it. When an operator has excluded
+        // servers, this one does not wait for the first.
+        let has_exclusions = !self.excluded_servers.is_empty();
+        let mut with_backup: BTreeSet<Server> =
+            restored_views().map(|(server, _)| *server).collect();
+        if self.restored.is_some() {
+            with_backup.insert(*me);
+        }
+        if let Some(first) = with_backup.first() {
+            if first == me || (self.restored.is_some() && has_exclusions) {
                 return NextStep::Restore;
             }
-            Some(first) => {
-                return NextStep::Wait(format!(
-                    "all servers have responded; waiting for {first} to restore the backup"
-                ));
-            }
-            None => {}
+            return NextStep::Wait(format!(
+                "all servers have responded; waiting for {first} to restore the backup"
+            ));
         }
 
-        let first = responders().map(|(server, _)| *server).chain([*me]).min();
+        // Otherwise the first server creates the cluster, unless it exists already.
+        let is_first = responders().all(|(server, _)| server >= me);
         if created_views().next().is_some() {
             NextStep::Follow
-        } else if first == Some(*me) || !self.excluded_servers.is_empty() {
+        } else if is_first || has_exclusions {
             NextStep::Create
         } else {
             NextStep::Wait(
@@ -205,13 +219,14 @@ impl Bootstrap {
         let mut logged_reason = String::new();
 
         while address_book.stage() == Stage::New {
+            // Ask the other servers, and restart with their service if it takes priority.
             let (responses, services) = self.query_peers().await;
             let mismatch = self.service_mismatch(&responses, &services);
-            if let Some(service) = mismatch.as_ref().and_then(|(_, target_service)| *target_service)
-            {
+            if let Some(ServiceMismatch { switch_to: Some(service), .. }) = mismatch {
                 return address_book.restart_as(NextStart::Service(service));
             }
 
+            // Decide on the next step. Any step must wait while the services differ.
             let excluded = address_book.excluded_servers.borrow().clone();
             let new_server = NewServer {
                 me,
@@ -224,7 +239,7 @@ impl Bootstrap {
             };
             let step = match (new_server.decide(&responses), mismatch) {
                 (NextStep::Wait(reason), _) => NextStep::Wait(reason),
-                (_, Some((reason, _))) => NextStep::Wait(reason),
+                (_, Some(mismatch)) => NextStep::Wait(mismatch.reason),
                 (step, _) => step,
             };
 
@@ -242,7 +257,8 @@ impl Bootstrap {
                     return address_book
                         .restart_as(NextStart::Join(address_book.addresses_of(server)));
                 }
-                step => {
+                // Record the other servers' disks, and then the cluster.
+                NextStep::Create | NextStep::Follow => {
                     let known_disks = responses.into_values().flatten().flat_map(|view| view.disks);
                     let result = disks
                         .import_identities(me, known_disks)
@@ -265,13 +281,12 @@ impl Bootstrap {
         }
     }
 
-    /// Checks whether another server runs a different service. Returns an explanation, and the
-    /// service to adopt if this server should switch.
+    /// Checks whether another server runs a different service.
     fn service_mismatch(
         &self,
         responses: &Responses,
         services: &Services,
-    ) -> Option<(String, Option<Service>)> {
+    ) -> Option<ServiceMismatch> {
         let own_service = self.peers.admission.address_book.service;
         let is_created = |server: &Server| matches!(&responses[server], Ok(view) if view.created);
         if services.iter().any(|(server, service)| *service == own_service && is_created(server)) {
@@ -293,7 +308,7 @@ impl Bootstrap {
             "{server} runs the service `{other}`, but this server runs `{own_service}`; use the \
              same version and the same `--service` on all servers"
         );
-        Some((reason, should_switch.then_some(*other)))
+        Some(ServiceMismatch { reason, switch_to: if should_switch { Some(*other) } else { None } })
     }
 
     /// Queries all other servers in the list.
@@ -349,6 +364,7 @@ pub(crate) async fn create_without(
         )));
     }
 
+    // Let the bootstrap task decide again with these exclusions, and wait for the result.
     address_book.excluded_servers.replace(excluded);
     address_book.recheck.notify_one();
     let mut stage = address_book.watch();

@@ -20,16 +20,21 @@ impl Members {
         let me = self.settings.me;
         let raft = &self.raft;
 
-        if let Some(leader) =
-            raft.state().leader_id.filter(|leader| *leader != me && !is_forwarded())
+        // Forward a client's request to the leader.
+        if let Some(leader) = raft.state().leader_id
+            && leader != me
+            && !is_forwarded()
         {
             let response = self.peers.get(leader)?.node.transfer(context(), to).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
 
-        if let Some(to) = to.filter(|to| {
-            *to != me && !self.router.engine.wal.space().low && raft.state().role == Role::Leader
-        }) && self.has_space(to).await == Some(false)
+        // Refuse a successor without disk space, unless this leader has none either.
+        if let Some(to) = to
+            && to != me
+            && !self.router.engine.wal.space().low
+            && raft.state().role == Role::Leader
+            && self.has_space(to).await == Some(false)
         {
             return Err(NodeError::Invalid(format!(
                 "{to}'s disk is nearly full, and a leader without free space rejects writes; free \
@@ -45,6 +50,7 @@ impl Members {
             return Ok(me);
         }
 
+        // Wait until this server has heard from its successor.
         let election = async {
             loop {
                 match raft.state().leader_id {
@@ -72,12 +78,13 @@ impl Members {
             last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
         };
 
+        // Ask the voters that are nearly caught up, and choose the most up-to-date one with space.
         let candidates = members
             .voters()
             .iter()
             .filter(|voter| **voter != self.settings.me && lag_of(voter) <= MAX_LAG);
         let space_checks = candidates.map(|voter| async {
-            self.has_space(*voter).await.filter(|has_space| *has_space).map(|_| *voter)
+            if self.has_space(*voter).await == Some(true) { Some(*voter) } else { None }
         });
         let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else {
             return;

@@ -22,6 +22,8 @@ use tokio::time::{Instant, timeout};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The delay after the cluster has refused to add this server.
+const REFUSAL_DELAY: Duration = Duration::from_secs(5);
 /// How long a new server waits for the members to respond before it asks to be added.
 const INITIAL_CONTACT_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -149,6 +151,7 @@ pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
     }
 }
 
+/// Asks the cluster to add this server, until it has.
 async fn request_membership(settings: &Settings, admission: &Admission, raft: &Raft) {
     let Admission { address_book, tls, .. } = admission;
     let mut addresses = settings.join.clone();
@@ -160,8 +163,8 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
     }
 
     if tls.is_some() {
-        // Once the leader has announced this ID, only servers that have met it before can tell it
-        // from a removed one.
+        // Contact all servers first. Once the leader has announced this ID, only those that have
+        // met this server before can tell it from a removed one.
         let queries = addresses.iter().map(|address| query(settings, tls, address));
         let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
@@ -169,7 +172,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
     let mut servers = cluster(settings, tls, addresses.clone());
     let address = settings.members.get(&settings.me);
     let mut logged_reason = None;
-    // A joint configuration may still be discarded.
+    // Keep asking during a joint configuration, because it may still be discarded.
     while raft.members().is_joint() || !raft.members().is_voter(settings.me) {
         let response = servers
             .request(async |node| {
@@ -177,7 +180,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
             })
             .await;
         if matches!(response, Ok(Err(NodeError::Auth(_)))) {
-            // The next server may remember this one.
+            // Try the next server first: it may remember this one as an applicant.
             addresses.rotate_left(1);
             servers = cluster(settings, tls, addresses.clone());
         }
@@ -187,7 +190,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
             Ok(Err(error @ NodeError::Invalid(_))) => {
                 // The reason may be temporary, such as a server that is down.
                 tracing::error!("the cluster has not added this server yet: {error}");
-                tokio::time::sleep(25 * RETRY_DELAY).await;
+                tokio::time::sleep(REFUSAL_DELAY).await;
                 continue;
             }
             Ok(Err(NodeError::UnderWay)) => {

@@ -52,6 +52,14 @@ struct Change {
     outcome: watch::Receiver<Option<Result<(), ChangeError>>>,
 }
 
+/// What one server reports about its health.
+struct ServerHealth {
+    /// The members that it cannot connect to.
+    refused_peers: Vec<Server>,
+    /// Why it cannot currently count toward a majority.
+    problem: Option<String>,
+}
+
 /// Changes the members and the leader, on behalf of the whole cluster.
 pub(crate) struct Members {
     pub(super) settings: Rc<Settings>,
@@ -94,8 +102,8 @@ impl Members {
         }
 
         let members = self.raft.members();
-        if let Some(removed) =
-            replaces.filter(|removed| !self.address_book.is_known(*removed) || *removed == server)
+        if let Some(removed) = replaces
+            && (!self.address_book.is_known(removed) || removed == server)
         {
             return Err(NodeError::Invalid(format!(
                 "{server} cannot replace {removed}: the server being replaced must be another \
@@ -105,10 +113,9 @@ impl Members {
         }
 
         let announcements = self.announcements();
-        if let Some(id) = address
-            .as_ref()
-            .and_then(|address| announcements.added_at(address))
-            .filter(|id| *id != server)
+        if let Some(address) = &address
+            && let Some(id) = announcements.added_at(address)
+            && id != server
         {
             return Err(NodeError::Invalid(format!(
                 "`etcdctl member add` has reserved the ID {id} for the address of {server}; start \
@@ -118,6 +125,8 @@ impl Members {
 
         let stays_learner =
             announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
+
+        // Check the address of a new server, and tell the others about it.
         if !members.all().contains(&server) {
             let known_address = address
                 .clone()
@@ -135,21 +144,17 @@ impl Members {
             self.announce_new_server(server, address).await?;
         }
 
-        let mut target = self.members_without(&members, replaces);
+        // Add the server as a learner if it was announced as one, and otherwise as a voter.
+        let retained = self.members_without(&members, replaces);
+        let mut voters = retained.voters().clone();
+        let mut learners = retained.learners().clone();
         if stays_learner {
-            let learners = target.learners().clone();
-            return self
-                .change_members(
-                    &members,
-                    target.with_learners(learners.into_iter().chain([server])),
-                )
-                .await;
+            learners.insert(server);
+            return self.change_members(&members, retained.with_learners(learners)).await;
         }
-
-        let voters = Membership::of(target.voters().iter().copied().chain([server]));
-        target = voters
-            .with_learners(target.learners().iter().copied().filter(|learner| *learner != server));
-        self.change_members(&members, target).await?;
+        voters.insert(server);
+        learners.remove(&server);
+        self.change_members(&members, Membership::of(voters).with_learners(learners)).await?;
         self.forget_announcements(server).await
     }
 
@@ -291,6 +296,7 @@ impl Members {
         base: &Membership,
         target: Membership,
     ) -> Result<(), NodeError> {
+        // Wait briefly for a working majority, both before and after the change.
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         while let Err(error) = self.check_majority(target.voters()).await {
             // On a busy machine, the deadline may already have passed.
@@ -300,7 +306,7 @@ impl Members {
             sleep(Duration::from_millis(50)).await;
         }
 
-        // A retry waits for the change that its first attempt started.
+        // Start the change, unless this is a retry of the last one.
         let members = self.raft.members();
         let last = self.last_change.borrow().clone();
         // The outcome of a change is stale once another leader has made a later change.
@@ -320,8 +326,12 @@ impl Members {
             }
         };
 
-        let result = timeout(CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await.ok();
-        let outcome = result.and_then(|result| result.ok().and_then(|outcome| *outcome));
+        // Wait for its outcome.
+        let outcome = match timeout(CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await
+        {
+            Ok(Ok(outcome)) => *outcome,
+            _ => None,
+        };
         match outcome {
             Some(Ok(())) => Ok(()),
             None | Some(Err(ChangeError::Busy)) => Err(NodeError::UnderWay),
@@ -414,42 +424,39 @@ impl Members {
     ) -> (ClusterHealth, BTreeMap<Server, String>) {
         let mut health = ClusterHealth::default();
         let mut problems = BTreeMap::new();
-        for (server, (refused_peers, problem)) in join_all(
-            servers.into_iter().map(async |server| (server, self.query_health(server).await)),
-        )
-        .await
-        {
-            match problem {
-                Some(problem) => drop(problems.insert(server, problem)),
-                None => drop(health.up.insert(server)),
+        let reports = join_all(servers.iter().map(|server| self.query_health(*server))).await;
+        for (server, report) in servers.into_iter().zip(reports) {
+            if let Some(problem) = report.problem {
+                problems.insert(server, problem);
+            } else {
+                health.up.insert(server);
             }
-            health.conflicts.extend(
-                refused_peers.into_iter().map(|other| (server.min(other), server.max(other))),
-            );
+            let refused_peers = report.refused_peers.into_iter();
+            health.conflicts.extend(refused_peers.map(|peer| (server.min(peer), server.max(peer))));
         }
         (health, problems)
     }
 
-    /// Queries a server. Returns the members that it cannot connect to and, if it cannot currently
-    /// count toward a majority, the reason.
-    async fn query_health(&self, server: Server) -> (Vec<Server>, Option<String>) {
+    async fn query_health(&self, server: Server) -> ServerHealth {
         if server == self.settings.me {
-            let members = self.raft.members().all().into_iter();
-            let refused_peers =
-                members.filter(|member| self.peers.refusals.borrow().contains_key(member));
+            let mut refused_peers = Vec::from_iter(self.raft.members().all());
+            refused_peers.retain(|member| self.peers.refusals.borrow().contains_key(member));
             let free_bytes = self.router.engine.wal.space().free_bytes;
-            return (refused_peers.collect(), self.health_problem(server, free_bytes));
+            return ServerHealth {
+                refused_peers,
+                problem: self.health_problem(server, free_bytes),
+            };
         }
 
         let Some(status) = self.peers.status(server).await else {
-            return (Vec::new(), Some(format!("{server} is not responding")));
+            let problem = Some(format!("{server} is not responding"));
+            return ServerHealth { refused_peers: Vec::new(), problem };
         };
-        let refused_peers = status
-            .members
-            .iter()
-            .filter(|member| member.refused.is_some())
-            .map(|member| member.server);
-        (refused_peers.collect(), self.health_problem(server, status.disk.free_bytes))
+        let refused = status.members.iter().filter(|member| member.refused.is_some());
+        ServerHealth {
+            refused_peers: refused.map(|member| member.server).collect(),
+            problem: self.health_problem(server, status.disk.free_bytes),
+        }
     }
 
     fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {
@@ -501,11 +508,9 @@ impl Members {
                 }
             }
 
-            let longest_absent = failures
-                .iter()
-                .max_by_key(|(_, count)| **count)
-                .map(|(server, count)| (*server, *count));
-            if let Some((server, MAX_FAILED_CHECKS..)) = longest_absent
+            // Remove the server that has been absent the longest, if there is one too many.
+            if let Some((&server, &count)) = failures.iter().max_by_key(|(_, count)| **count)
+                && count >= MAX_FAILED_CHECKS
                 && members.voters().len() > size
                 && !members.is_joint()
             {

@@ -21,7 +21,7 @@ use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
 use crate::replication::{Entry, StoreMachine, migration_entry};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::write_cluster;
+use crate::storage::cluster_files::{StoredCluster, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::FIRST_REVISION;
 use futures::future::join_all;
@@ -51,14 +51,13 @@ const GRACE_PERIOD: Duration = Duration::from_millis(200);
 /// directory has no cluster information yet.
 pub(crate) fn record_migration(
     dir: &DataDir,
-    stored_cluster: Option<(Vec<Server>, Service)>,
+    stored_cluster: Option<StoredCluster>,
 ) -> io::Result<()> {
     tracing::info!(
         "migrating to the store; earlier versions will not be able to use this data directory"
     );
-    stored_cluster.map_or(Ok(()), |(initial_members, _)| {
-        write_cluster(dir, &initial_members, Service::Store, None)
-    })
+    let Some(cluster) = stored_cluster else { return Ok(()) };
+    write_cluster(dir, &cluster.initial_members, Service::Store, None)
 }
 
 /// Returns the reason, if any, why this server cannot migrate to the store.
@@ -67,26 +66,29 @@ pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
         return Some("it is configured with `--service lab`; remove that setting".to_owned());
     }
 
-    let op = Op { client_id: 1, op_id: 1 };
-    let key = "key".to_owned();
-    let value = "value".to_owned();
-    let mut machine = Machine::default();
-    machine.execute(op, &KvCall::Put { key: key.clone(), value: value.clone() });
-    let has_released_format = StoreMachine::migrate(&kvserver::save(&machine), FIRST_REVISION)
-        .is_ok_and(|mut store| {
-            // Repeating the same operation must have no effect.
-            store.execute_entry(
-                1,
-                Entry::Numbered(op, KvCall::Append { key: key.clone(), value: key.clone() }),
-            );
-            store.text(&key) == value
-        });
+    if !has_released_format() {
+        let reason = "its state machine differs from that of released versions, so the store \
+                      cannot convert its data. Run `kv export`, then `kv import` the data into a \
+                      new cluster";
+        return Some(reason.to_owned());
+    }
+    None
+}
 
-    (!has_released_format).then(|| {
-        "its state machine differs from that of released versions, so the store cannot convert its \
-         data. Run `kv export`, then `kv import` the data into a new cluster"
-            .to_owned()
-    })
+/// Whether the store can read snapshots of the lab service, which is student code. Finds out by
+/// migrating a machine with one key and one session.
+fn has_released_format() -> bool {
+    let op = Op { client_id: 1, op_id: 1 };
+    let mut machine = Machine::default();
+    machine.execute(op, &KvCall::Put { key: "key".to_owned(), value: "value".to_owned() });
+    let Ok(mut store) = StoreMachine::migrate(&kvserver::save(&machine), FIRST_REVISION) else {
+        return false;
+    };
+
+    // If the session has survived, another write with the same ID has no effect.
+    let append = KvCall::Append { key: "key".to_owned(), value: "key".to_owned() };
+    store.execute_entry(1, Entry::Numbered(op, append));
+    store.text("key") == "value"
 }
 
 /// The migration, as one server sees it.
@@ -122,6 +124,7 @@ impl Migration {
             return Ok(false);
         }
 
+        // Check that every member can migrate.
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
         let problems = join_all(others.map(|member| self.peer_migration_blocker(member))).await;
         let local_problem =

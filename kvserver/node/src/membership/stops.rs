@@ -32,12 +32,14 @@ impl Members {
             ));
         }
 
+        // Check the health of the other voters.
         let voter_count = members.voters().len();
         let quorum = members.voters().len() / 2 + 1;
         let others = members.voters().iter().copied().filter(|voter| *voter != server);
         let (health, problems) = self.check_health(others.collect()).await;
         let mut reasons: Vec<String> = problems.into_values().collect();
 
+        // If they form a majority, record the permit, which also reveals the other permits.
         if health.can_write_without(&BTreeSet::new(), voter_count) {
             let stopping_servers = self.record_stop_permit(&health.up, server, PERMIT_TTL).await;
             if health.can_write_without(&stopping_servers, voter_count) {

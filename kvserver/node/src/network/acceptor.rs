@@ -8,6 +8,7 @@
 //!   token is valid.
 //! - With TLS, no request from another server is read once it has been removed.
 
+use crate::access::session::ClientVersion;
 use crate::network::clients::{Clients, ConnectionHandler};
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
@@ -177,12 +178,15 @@ impl Acceptor {
     /// Whether the decision may change soon: the cluster may have just been created or have just
     /// added the caller, or this server has just started.
     fn decision_may_change(&self, hello: &Hello) -> bool {
-        let caller = hello.from.server().filter(|_| hello.purpose != Purpose::Control);
-        caller.is_some_and(|server| match self.admission.address_book.stage() {
+        let Node::Server(server) = hello.from else { return false };
+        if hello.purpose == Purpose::Control {
+            return false;
+        }
+        match self.admission.address_book.stage() {
             Stage::New => true,
             Stage::Checking | Stage::Returning if is_raft(hello) => true,
             _ => !self.admission.address_book.is_known(server) || !self.admission.is_peer(server),
-        })
+        }
     }
 
     /// Checks the disk identity of a calling server.
@@ -226,6 +230,7 @@ impl Acceptor {
             return result.await.unwrap_or(Ok(()));
         }
 
+        // Count another server's traffic. With TLS, stop reading from it once it has been removed.
         if let Some(server) = hello.from.server() {
             stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
             if self.admission.tls.is_some() {
@@ -234,13 +239,15 @@ impl Acceptor {
                     RevocableStream::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
             }
         }
+
+        // Watch the caller's certificate. Without TLS, this yields `None`, which is ignored below.
         let trust_lost = async {
-            Trust::new(self.admission.tls.as_ref()?, certificate)
-                .ended_with(tokio::time::sleep)
-                .await;
+            let tls = self.admission.tls.as_ref()?;
+            Trust::new(tls, certificate).ended_with(tokio::time::sleep).await;
             Some(())
         };
 
+        // Run the service that the caller has asked for.
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
             Purpose::Kv => client_handler.as_ref().unwrap_or(&self.services.kv),
@@ -266,8 +273,8 @@ impl Acceptor {
             Some(()) = trust_lost => return Ok(()),
         };
 
-        if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) =
-            (hello.purpose, hello.from)
+        if is_raft(&hello)
+            && let Node::Server(server) = hello.from
         {
             (self.on_disconnect)(server);
         }
@@ -285,35 +292,34 @@ impl Acceptor {
         let (mut stream, certificate) = self.accept_tls(socket, address).await?;
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
 
-        if self.is_stopping.get() && hello.from.server().is_none() {
-            return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string())
-                .await
-                .map(|()| None);
+        // During a shutdown, accept only other servers.
+        let is_client = hello.from.server().is_none();
+        if is_client && self.is_stopping.get() {
+            handshake::refuse(&mut *stream, &NodeError::Stopping.to_string()).await?;
+            return Ok(None);
         }
 
+        // Read a client's credentials from its extension. Earlier versions send none.
         let client_extension: Option<ClientExtension> =
-            decode(&extension).ok().filter(|_| hello.from.server().is_none());
-        let channel = if self.admission.tls.is_some() {
-            PeerCertificate::channel(certificate.as_ref())
-        } else {
-            Channel::Plain
-        };
-        let is_legacy = client_extension.is_none();
+            if is_client { decode(&extension).ok() } else { None };
+        let version =
+            if client_extension.is_some() { ClientVersion::Current } else { ClientVersion::Legacy };
         let wants_client_id = hello.purpose == Purpose::Node
-            && client_extension
-                .as_ref()
-                .is_some_and(|client_extension| client_extension.wants_client_id);
-        let client = Client {
-            address,
-            channel,
-            credentials: client_extension.and_then(|client_extension| client_extension.credentials),
+            && client_extension.as_ref().is_some_and(|extension| extension.wants_client_id);
+        let credentials = client_extension.and_then(|extension| extension.credentials);
+        let channel = match self.admission.tls {
+            Some(_) => PeerCertificate::channel(certificate.as_ref()),
+            None => Channel::Plain,
         };
+        let client = Client { address, channel, credentials };
 
+        // A join token is redeemed within the handshake, and the connection ends there.
         if hello.purpose == Purpose::Enroll {
             let reply = self.enroll(client, &extension).await;
             return handshake::reply(&mut *stream, reply).await.map(|()| None);
         }
 
+        // Check that the caller has proven who it is, and that it may connect.
         if let Err(PeerRefusal { reason, .. }) = self.require_proof(&client, &hello).await {
             return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
         }
@@ -324,6 +330,7 @@ impl Acceptor {
             }
         };
 
+        // Welcome a client that asks for an ID with a reservation, if this server is ready.
         if wants_client_id
             && let Some((extension, handler)) =
                 self.services.clients.reserve(client.clone(), &extension)
@@ -339,25 +346,33 @@ impl Acceptor {
             }));
         }
 
-        if let (Some(certificate), Node::Server(server)) = (&certificate, hello.from)
+        // Welcome any other caller.
+        self.record_contact(&hello, certificate.as_ref());
+        let answer = Ok(self.welcome());
+        let extension = self.admission.extension_for(hello.from);
+        handshake::reply(&mut *stream, Reply { answer, extension }).await?;
+
+        let client_handler = if let Some(server) = hello.from.server() {
+            self.last_refusals.borrow_mut().remove(&server);
+            None
+        } else {
+            Some(self.services.clients.handler(client, version, hello.purpose))
+        };
+        Ok(Some(AdmittedConnection { stream, hello, certificate, peer_status, client_handler }))
+    }
+
+    /// Records the key of a server that has been accepted, and that it has contacted this one.
+    fn record_contact(&self, hello: &Hello, certificate: Option<&PeerCertificate>) {
+        if let Some(certificate) = certificate
+            && let Node::Server(server) = hello.from
             && hello.purpose != Purpose::Control
         {
             self.admission.roster.set_key(server, &certificate.key());
         }
-        if is_raft(&hello) {
+        if is_raft(hello) {
             // A new server that has restarted needs its snapshot before the next gossip arrives.
             self.admission.address_book.was_contacted.set(true);
         }
-
-        let answer = Ok(self.welcome());
-        let extension = self.admission.extension_for(hello.from);
-        handshake::reply(&mut *stream, Reply { answer, extension }).await?;
-        hello.from.server().and_then(|server| self.last_refusals.borrow_mut().remove(&server));
-
-        let client_handler = hello.from.server().is_none();
-        let client_handler =
-            client_handler.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
-        Ok(Some(AdmittedConnection { stream, hello, certificate, peer_status, client_handler }))
     }
 
     /// Performs the TLS handshake if the cluster uses TLS. Also returns the caller's certificate.
@@ -382,41 +397,53 @@ impl Acceptor {
         certificate: Option<&PeerCertificate>,
         extension: &[u8],
     ) -> Result<PeerStatus, PeerRefusal> {
+        // Wait a moment if news from the other servers could change the decision.
         let deadline = Instant::now() + GOSSIP_TIMEOUT;
         while self.decision_may_change(hello) && Instant::now() < deadline {
             self.admission.address_book.recheck.notify_one();
             tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
         }
 
-        let mut peer_status = PeerStatus::Member;
-        let reason = match (certificate, hello.from) {
-            (Some(certificate), Node::Server(server))
-                if !certificate.is_valid_for(&server_name(server)) =>
-            {
-                Some(format!(
-                    "the caller claims to be {server}, but its certificate is for a different name"
-                ))
+        match self.check_membership(hello, certificate).await {
+            Ok(peer_status) => {
+                self.check_disk(hello, extension).await?;
+                Ok(peer_status)
             }
-            (Some(certificate), Node::Server(server)) => match self.refusal_reason(hello) {
-                None => {
-                    peer_status = self.admission.peer_status(server, certificate).await;
-                    (!self.may_connect(server, hello, peer_status))
-                        .then(|| non_member_message(server))
+            Err(reason) => {
+                let stage = self.admission.address_book.stage();
+                if is_raft(hello) && matches!(stage, Stage::Checking | Stage::Returning) {
+                    Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain })
+                } else {
+                    Err(PeerRefusal::from(reason))
                 }
-                reason => reason,
-            },
-            _ => self.refusal_reason(hello),
+            }
+        }
+    }
+
+    /// Checks the caller's cluster, ID and certificate. Returns what it may do, or the reason for
+    /// refusing it.
+    async fn check_membership(
+        &self,
+        hello: &Hello,
+        certificate: Option<&PeerCertificate>,
+    ) -> Result<PeerStatus, String> {
+        let (Some(certificate), Node::Server(server)) = (certificate, hello.from) else {
+            return self.refusal_reason(hello).map_or(Ok(PeerStatus::Member), Err);
         };
 
-        let is_starting =
-            matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
-        match reason {
-            Some(reason) if is_raft(hello) && is_starting => {
-                Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain })
-            }
-            Some(reason) => Err(PeerRefusal::from(reason)),
-            None => self.check_disk(hello, extension).await.map(|()| peer_status),
+        if !certificate.is_valid_for(&server_name(server)) {
+            return Err(format!(
+                "the caller claims to be {server}, but its certificate is for a different name"
+            ));
         }
+        if let Some(reason) = self.refusal_reason(hello) {
+            return Err(reason);
+        }
+        let peer_status = self.admission.peer_status(server, certificate).await;
+        if !self.may_connect(server, hello, peer_status) {
+            return Err(non_member_message(server));
+        }
+        Ok(peer_status)
     }
 
     /// Tells a caller why it is refused, and logs the reason unless it is temporary or repeated.
@@ -429,12 +456,17 @@ impl Acceptor {
         let PeerRefusal { reason, consequence } = refusal;
         let reply = Reply { answer: Err(reason.clone()), extension: encode(&consequence) };
         handshake::reply(&mut **stream, reply).await?;
-        let is_repeated = |server| {
-            self.last_refusals.borrow_mut().insert(server, reason.clone()).as_ref() == Some(&reason)
-        };
-        if consequence != RefusalAction::AskAgain && !from.server().is_some_and(is_repeated) {
-            tracing::warn!(%from, "refused a connection: {reason}");
+        if consequence == RefusalAction::AskAgain {
+            return Ok(());
         }
+
+        if let Some(server) = from.server() {
+            let last_reason = self.last_refusals.borrow_mut().insert(server, reason.clone());
+            if last_reason.as_ref() == Some(&reason) {
+                return Ok(());
+            }
+        }
+        tracing::warn!(%from, "refused a connection: {reason}");
         Ok(())
     }
 
@@ -474,7 +506,7 @@ impl Acceptor {
                 }
             }
             (Channel::NoCertificate | Channel::ServerCertificate(_), Some(_)) => {
-                let session = self.services.clients.sessions.open(client.clone(), false);
+                let session = self.services.clients.sessions.open(client.clone());
                 session
                     .authorize(Requirement::Login)
                     .await
@@ -485,12 +517,13 @@ impl Acceptor {
         }
     }
 
+    /// Redeems the join token in a hello. The extension of a refusal says whether it is final.
     async fn enroll(&self, client: Client, extension: &[u8]) -> Reply {
-        let request = decode(extension)
-            .map_err(|error| NodeError::Invalid(format!("invalid join request: {error}")));
-        match async { self.services.clients.sessions.open(client, false).enroll(&request?).await }
-            .await
-        {
+        let enrollment = match decode(extension) {
+            Ok(request) => self.services.clients.sessions.open(client).enroll(&request).await,
+            Err(error) => Err(NodeError::Invalid(format!("invalid join request: {error}"))),
+        };
+        match enrollment {
             Ok(enrollment) => Reply { answer: Ok(self.welcome()), extension: encode(&enrollment) },
             Err(error) => Reply {
                 answer: Err(error.to_string()),

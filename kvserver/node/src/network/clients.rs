@@ -1,6 +1,6 @@
 //! Connects a stream to a service. Each client of the server's own protocol gets a session.
 
-use crate::access::session::Sessions;
+use crate::access::session::{ClientVersion, Sessions};
 use crate::requests::message_size::MAX_MESSAGE_BYTES;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
@@ -59,15 +59,14 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// Returns the handler for a client's connection. `is_legacy` is set for earlier versions,
-    /// which cannot log in.
+    /// Returns the handler for a client's connection.
     pub(crate) fn handler(
         &self,
         client: Client,
-        is_legacy: bool,
+        version: ClientVersion,
         purpose: Purpose,
     ) -> ConnectionHandler {
-        let session = self.sessions.open(client, is_legacy);
+        let session = self.sessions.open_with_version(client, version);
         match purpose {
             Purpose::Kv => handler(
                 &*self.host,
@@ -84,7 +83,7 @@ impl Clients {
         client: Client,
         extension: &[u8],
     ) -> Option<(Vec<u8>, ConnectionHandler)> {
-        let session = self.sessions.open(client, false);
+        let session = self.sessions.open(client);
         let is_traced = extension.ends_with(trace::REQUEST);
         let mut reply = session.reserve(is_traced)?.to_extension();
         if is_traced {

@@ -6,56 +6,73 @@ use crate::peers::counted::CountingStream;
 use crate::requests::engine::Backend;
 use kv_cluster::auth::{Channel, Client};
 use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certificate};
-use labrpc::tcp::{Listener, Server as Sockets, serve_streams};
+use labrpc::tcp::{Listener, Server as Sockets, Stream, serve_streams};
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// The timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves etcd clients at this listener.
-pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sockets) {
-    let node = &sessions.node;
-    let tls = node.admission.tls.clone();
-    let address_book = &node.admission.address_book;
-    let server =
-        EtcdServer::new(&node.router.engine.meter.metrics, &address_book.cluster, node.settings.me);
-    if matches!(node.router.engine.backend, Backend::Lab(_)) {
-        tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
+/// Serves etcd clients at one address.
+pub(crate) struct EtcdListener {
+    pub(crate) service: EtcdServer,
+    pub(crate) sockets: Sockets,
+}
+
+impl EtcdListener {
+    /// Starts accepting connections.
+    pub(crate) fn start(listener: Listener, sessions: Sessions) -> EtcdListener {
+        let node = &sessions.node;
+        let engine = &node.router.engine;
+        let cluster = &node.admission.address_book.cluster;
+        let service = EtcdServer::new(&engine.meter.metrics, cluster, node.settings.me);
+        if matches!(engine.backend, Backend::Lab(_)) {
+            tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
+        }
+
+        let server = service.clone();
+        let sockets = serve_streams(listener, move |socket, address| {
+            Box::pin(serve_connection(server.clone(), sessions.clone(), socket, address))
+        });
+        EtcdListener { service, sockets }
     }
+}
 
-    let service = server.clone();
-    let sockets = serve_streams(listener, move |socket, address| {
-        let server = server.clone();
-        let tls = tls.clone();
-        let sessions = sessions.clone();
-        Box::pin(async move {
-            let address = Some(address);
-            let metrics = sessions.node.router.engine.meter.metrics.clone();
-            let session =
-                |channel| sessions.open(Client { address, channel, credentials: None }, false);
-            let traffic = metrics.etcd.clients.clone();
+/// Serves one client until it disconnects, or its certificate is no longer trusted.
+async fn serve_connection(
+    server: EtcdServer,
+    sessions: Sessions,
+    socket: Box<dyn Stream>,
+    address: SocketAddr,
+) -> io::Result<()> {
+    let address = Some(address);
+    let engine = &sessions.node.router.engine;
+    let metrics = &engine.meter.metrics;
+    let traffic = metrics.etcd.clients.clone();
 
-            let Some(tls) = tls else {
-                return server
-                    .serve(session(Channel::Plain), CountingStream { stream: socket, traffic })
-                    .await;
-            };
+    // Without TLS, there is no handshake.
+    let Some(tls) = &sessions.node.admission.tls else {
+        let session = sessions.open(Client { address, channel: Channel::Plain, credentials: None });
+        return server.serve(session, CountingStream { stream: socket, traffic }).await;
+    };
 
-            let options =
-                AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
-            let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
-            let (stream, certificate) = accepted
-                .map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))?
-                .inspect_err(|error| log_refused_certificate(address, error))?;
+    // Perform the TLS handshake. While authentication is enabled, a client may log in instead of
+    // presenting a certificate. The state machine updates that gauge after every entry.
+    let is_auth_enabled = metrics.auth_enabled.get() > 0;
+    let options = AcceptOptions { http2: true, optional_certificate: is_auth_enabled };
+    let Ok(accepted) = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await else {
+        return Err(io::Error::new(ErrorKind::TimedOut, "handshake timed out"));
+    };
+    let (stream, certificate) =
+        accepted.inspect_err(|error| log_refused_certificate(address, error))?;
 
-            let session = session(PeerCertificate::channel(certificate.as_ref()));
-            tokio::select! {
-                ended = server.serve(session, CountingStream { stream, traffic }) => ended,
-                () = Trust::new(&tls, certificate).ended_with(tokio::time::sleep) => Ok(()),
-            }
-        })
-    });
-    (service, sockets)
+    // Serve the client with the identity in its certificate.
+    let channel = PeerCertificate::channel(certificate.as_ref());
+    let session = sessions.open(Client { address, channel, credentials: None });
+    tokio::select! {
+        ended = server.serve(session, CountingStream { stream, traffic }) => ended,
+        () = Trust::new(tls, certificate).ended_with(tokio::time::sleep) => Ok(()),
+    }
 }

@@ -1,9 +1,8 @@
 //! The listeners for peers and clients. More can be added at run time, because the server's host
 //! name may later resolve to a different address.
 
-use crate::etcd::EtcdServer;
 use crate::network::acceptor::Acceptor;
-use crate::network::etcd_listener;
+use crate::network::etcd_listener::EtcdListener;
 use futures::future::join_all;
 use labrpc::tcp::{Listener, Server, serve_streams};
 use std::rc::Rc;
@@ -11,7 +10,7 @@ use std::rc::Rc;
 pub(crate) struct Listeners {
     acceptor: Rc<Acceptor>,
     servers: Vec<Server>,
-    etcd: Vec<(EtcdServer, Server)>,
+    etcd: Vec<EtcdListener>,
 }
 
 impl Listeners {
@@ -28,25 +27,24 @@ impl Listeners {
     }
 
     pub(crate) fn serve_etcd(&mut self, listener: Listener) {
-        self.etcd
-            .push(etcd_listener::serve(listener, self.acceptor.services.clients.sessions.clone()));
+        let sessions = self.acceptor.services.clients.sessions.clone();
+        self.etcd.push(EtcdListener::start(listener, sessions));
     }
 
     /// Turns new clients away, and asks etcd clients to leave. Completes when their calls have been
     /// answered.
     pub(crate) async fn drain_clients(&self) {
         self.acceptor.is_stopping.set(true);
-        for (service, _) in &self.etcd {
-            service.shut_down();
+        for listener in &self.etcd {
+            listener.service.shut_down();
         }
-        join_all(self.etcd.iter().map(|(_, sockets)| sockets.drain())).await;
+        join_all(self.etcd.iter().map(|listener| listener.sockets.drain())).await;
     }
 
     /// Closes the sockets, and completes when all connections have ended.
     pub(crate) async fn stop(self) {
-        for server in
-            self.servers.into_iter().chain(self.etcd.into_iter().map(|(_, sockets)| sockets))
-        {
+        let etcd_sockets = self.etcd.into_iter().map(|listener| listener.sockets);
+        for server in self.servers.into_iter().chain(etcd_sockets) {
             server.stop().await;
         }
     }

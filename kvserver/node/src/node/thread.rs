@@ -28,8 +28,13 @@ use tokio::time::sleep;
 /// The interval at which a traced server checks whether it knows its cluster's ID.
 const IDENTIFY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A request from another thread, with its client and the channel for its response.
-pub(super) type LocalRequest = (Client, NodeRpcRequest, oneshot::Sender<NodeRpcResponse>);
+/// A request from another thread.
+pub(super) struct LocalRequest {
+    pub(super) client: Client,
+    pub(super) request: NodeRpcRequest,
+    pub(super) reply_sender: oneshot::Sender<NodeRpcResponse>,
+}
+
 type LocalRequests = Rc<Mutex<mpsc::UnboundedReceiver<LocalRequest>>>;
 type StartupSender = Sender<Result<SocketAddr, StartError>>;
 
@@ -83,21 +88,8 @@ pub(super) fn run(
 ) -> Result<(), StartError> {
     let mut process = Process::new(settings.clone(), metrics);
     let dir = DataDir::real(&settings.data);
-    let runtime_error = || failed_to("start the server's thread");
-
-    let mut run_once = || {
-        let opened = real::run(process.open(&dir)).map_err(runtime_error())??;
-        warn_if_shared(&settings.data);
-        let trace = open_trace(settings, &opened)?;
-        let serve = serve(&mut process, opened, trace.clone(), &mut channels, startup_sender);
-
-        let result = real::run(serve).map_err(runtime_error())?;
-        trace.map_or(Ok(()), |trace| trace.finish()).map_err(failed_to("write the trace"))?;
-        result
-    };
-
     loop {
-        match run_once() {
+        match run_once(&mut process, &dir, settings, &mut channels, startup_sender) {
             Ok(true) => {}
             Ok(false) => return Ok(()),
             Err(error) => {
@@ -110,7 +102,28 @@ pub(super) fn run(
     }
 }
 
-/// Returns whether the server should start again.
+/// Opens the data directory, and runs the server until it exits. Returns whether it should start
+/// again.
+fn run_once(
+    process: &mut Process,
+    dir: &DataDir,
+    settings: &Settings,
+    channels: &mut Channels,
+    startup_sender: &StartupSender,
+) -> Result<bool, StartError> {
+    let opened = real::run(process.open(dir)).map_err(failed_to("start the server's thread"))??;
+    warn_if_shared(&settings.data);
+    let trace = open_trace(settings, &opened)?;
+
+    let server = serve(process, opened, trace.clone(), channels, startup_sender);
+    let result = real::run(server).map_err(failed_to("start the server's thread"))?;
+    if let Some(trace) = trace {
+        trace.finish().map_err(failed_to("write the trace"))?;
+    }
+    result
+}
+
+/// Starts the server and waits for its exit. Returns whether it should start again.
 async fn serve(
     process: &mut Process,
     opened: OpenedState,
@@ -129,14 +142,16 @@ async fn serve(
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
 
-    (sockets.used_count, etcd.used_count) = (0, 0);
+    // Listen on the added sockets, including those from before a restart, until the server exits.
+    sockets.used_count = 0;
+    etcd.used_count = 0;
     let exit = loop {
         tokio::select! {
             exit = server.wait_for_exit() => break exit,
             // An error means that the handle was dropped, which also stops the server.
             _ = &mut *stopped => {
-                // Otherwise new connections would wait in the sockets' queues until the process
-                // exits.
+                // Close the spare handles of the etcd sockets. Otherwise new connections would
+                // wait in their queues until the process exits.
                 etcd.listeners.clear();
                 break server.drain().await;
             }
@@ -155,8 +170,9 @@ async fn serve_local_requests(sessions: Sessions, requests: LocalRequests) {
     loop {
         tokio::select! {
             request = requests.recv() => {
-                let Some((client, request, reply_sender)) = request else { return };
-                let response_future = NodeRpc::serve(sessions.open(client, false)).serve(context(), request);
+                let Some(LocalRequest { client, request, reply_sender }) = request else { return };
+                let service = NodeRpc::serve(sessions.open(client));
+                let response_future = service.serve(context(), request);
                 in_flight.push(async move {
                     if let Ok(response) = response_future.await {
                         // Sending fails if the caller has given up.

@@ -103,6 +103,7 @@ impl Sink for TraceFiles {
 }
 
 impl Writer {
+    /// Runs a write, unless an earlier one has failed. Logs and stores the first failure.
     fn attempt(&mut self, write: impl FnOnce(&mut Writer) -> io::Result<()>) {
         if self.error.is_none()
             && let Err(error) = write(self)
@@ -130,7 +131,8 @@ impl Writer {
         write_record(record, &mut self.line);
         self.file.write_all(&self.line)?;
 
-        // A check before the write could miss a truncation that happens between the two.
+        // If the file now has only this record, it was truncated and needs its header again. A
+        // check before the write could miss a truncation that happens between the two.
         self.bytes = self.file.stream_position()?;
         if self.bytes == self.line.len() as u64 {
             tracing::warn!("the trace {} was truncated by another program", self.path().display());
@@ -173,7 +175,11 @@ impl Writer {
         for (incarnation, part) in self.earlier_files()?.into_iter().rev() {
             let path = path(&self.prefix, incarnation, part);
             bytes += fs::metadata(&path).map_or(0, |metadata| metadata.len());
-            if bytes > self.max_bytes && ignore_not_found(fs::remove_file(&path))?.is_some() {
+            if bytes <= self.max_bytes {
+                continue;
+            }
+            let was_deleted = ignore_not_found(fs::remove_file(&path))?.is_some();
+            if was_deleted {
                 tracing::warn!(
                     "deleted {}: the trace has reached its size limit. To keep more of it, raise \
                      storage.trace-size",
@@ -191,11 +197,13 @@ impl Writer {
         let mut files = Vec::new();
         for entry in fs::read_dir(folder.unwrap_or(Path::new(".")))? {
             let name = entry?.file_name();
-            let is_own = |&(incarnation, part): &(u32, u32)| {
-                path(&self.prefix, incarnation, part).file_name() == Some(&name)
-                    && (incarnation, part) < (self.incarnation, self.part)
+            let Some((incarnation, part)) = parse_numbers(&name.to_string_lossy()) else {
+                continue;
             };
-            files.extend(parse_numbers(&name.to_string_lossy()).filter(is_own));
+            let is_own = path(&self.prefix, incarnation, part).file_name() == Some(&name);
+            if is_own && (incarnation, part) < (self.incarnation, self.part) {
+                files.push((incarnation, part));
+            }
         }
         files.sort_unstable();
         Ok(files)

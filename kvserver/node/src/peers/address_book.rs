@@ -33,6 +33,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
+const ADDRESSES_FILE: &str = "places";
+
 /// The addresses of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServerAddresses {
@@ -42,6 +44,27 @@ pub(crate) struct ServerAddresses {
     pub(crate) http: Option<String>,
     /// The server's start count when it moved to this address; 0 if it has never moved.
     pub(crate) start: u32,
+}
+
+impl ServerAddresses {
+    /// Returns the entry of a server that has never moved.
+    fn new(address: String) -> ServerAddresses {
+        ServerAddresses { address, http: None, start: 0 }
+    }
+
+    /// Updates this server's own entry from its settings. A changed entry gets the number of this
+    /// start, so that it replaces the one that the others have.
+    fn update_own(&mut self, settings: &Settings, start: u32, stage: Stage) {
+        let address = settings.members.get(&settings.me).cloned().unwrap_or_default();
+        let has_moved =
+            self.address != address || (self.http.is_some() && self.http != settings.http);
+        // While a server is joining, others may have stored a wrong address for it.
+        if has_moved || stage == Stage::Joining {
+            self.start = start;
+        }
+        self.address = address;
+        self.http = settings.http.clone();
+    }
 }
 
 /// The information that servers exchange about the cluster.
@@ -156,7 +179,7 @@ impl AddressBook {
         let me = settings.me;
         let known_members = match &initial {
             Some(initial) => Some(initial.initial_members.clone()),
-            None => read_cluster(dir)?.map(|(members, _)| members),
+            None => read_cluster(dir)?.map(|cluster| cluster.initial_members),
         };
         let new_name = initial
             .as_ref()
@@ -176,6 +199,7 @@ impl AddressBook {
             dir.write(JOINING_FILE, "\n")?;
         }
 
+        // Determine the internal name, if the cluster was restored or recovered.
         let cluster = match new_name.cloned().or(dir.read(NAME_FILE)?) {
             Some(name) => Some(name.trim_end().to_owned()),
             None => stored_backup(dir)?
@@ -183,39 +207,21 @@ impl AddressBook {
         };
 
         // Stored addresses take precedence over those from `initial` and the settings.
-        let text = dir.read("places")?.unwrap_or_default();
-        let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let known = lines
-            .map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error("places", line)));
-        let mut addresses: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
+        let mut addresses = read_addresses(dir)?;
         let newly_listed = settings
             .members
             .keys()
             .copied()
             .filter(|server| !addresses.contains_key(server))
             .collect();
-        for (server, address) in
-            initial.iter().flat_map(|initial| &initial.addresses).chain(&settings.members)
-        {
-            let entry = ServerAddresses { address: address.clone(), http: None, start: 0 };
-            addresses.entry(*server).or_insert(entry);
+        let reported = initial.iter().flat_map(|initial| &initial.addresses);
+        for (server, address) in reported.chain(&settings.members) {
+            addresses.entry(*server).or_insert_with(|| ServerAddresses::new(address.clone()));
         }
 
         // For this server's own entry, the settings take precedence.
-        let address = settings.members.get(&me).cloned().unwrap_or_default();
-        let own_entry = addresses.entry(me).or_insert(ServerAddresses {
-            address: address.clone(),
-            http: None,
-            start: 0,
-        });
-        // While a server is joining, others may have stored a wrong address for it.
-        if own_entry.address != address
-            || own_entry.http.as_ref().is_some_and(|http| settings.http.as_ref() != Some(http))
-            || stage == Stage::Joining
-        {
-            own_entry.start = start;
-        }
-        (own_entry.address, own_entry.http) = (address, settings.http.clone());
+        let own_entry = addresses.entry(me).or_insert_with(|| ServerAddresses::new(String::new()));
+        own_entry.update_own(settings, start, stage);
 
         let address_book = AddressBook {
             dir: dir.clone(),
@@ -246,7 +252,7 @@ impl AddressBook {
         {
             dir.write(FIRST_DISK_FILE, &format!("{disk:016x}\n"))?;
         }
-        // Last, because a server that finds this file does not ask for the addresses again.
+        // Store the cluster last: a server that finds it does not ask for the addresses again.
         if initial.is_some() {
             write_cluster(dir, &address_book.initial_members, service, new_name)?;
         }
@@ -284,20 +290,21 @@ impl AddressBook {
     pub(crate) fn handle_refusal(&self, refusal: &PeerRefusal) {
         match refusal.consequence {
             RefusalAction::None | RefusalAction::AskAgain => {}
-            RefusalAction::Duplicate => self.exclude(&refusal.reason, false),
-            RefusalAction::Outdated => self.exclude(&refusal.reason, true),
+            RefusalAction::Duplicate | RefusalAction::Outdated => self.exclude(refusal),
         }
     }
 
     /// Excludes this server from the cluster, for a reason that another server has reported. If its
     /// data is outdated, that fact is persisted across restarts.
-    fn exclude(&self, reason: &str, is_outdated: bool) {
+    fn exclude(&self, PeerRefusal { reason, consequence }: &PeerRefusal) {
         if !matches!(self.stage(), Stage::Checking | Stage::Returning | Stage::Member) {
             return;
         }
 
         tracing::error!("excluded from the cluster: {reason}");
-        if is_outdated && let Err(error) = self.dir.write(OUTDATED_FILE, &format!("{reason}\n")) {
+        if *consequence == RefusalAction::Outdated
+            && let Err(error) = self.dir.write(OUTDATED_FILE, &format!("{reason}\n"))
+        {
             tracing::error!("cannot record that the data is outdated: {error}");
         }
 
@@ -307,7 +314,7 @@ impl AddressBook {
             return self.restart.notify_one();
         }
 
-        self.exclusion_reason.replace(reason.to_owned());
+        self.exclusion_reason.replace(reason.clone());
         self.stage.send_replace(Stage::Excluded);
     }
 
@@ -379,11 +386,7 @@ impl AddressBook {
     /// Adopts the address at which a new server has responded.
     pub(crate) fn adopt_address(&self, server: Server, address: String) {
         let mut addresses = self.addresses.borrow_mut();
-        let entry = addresses.entry(server).or_insert(ServerAddresses {
-            address: String::new(),
-            http: None,
-            start: 0,
-        });
+        let entry = addresses.entry(server).or_insert_with(|| ServerAddresses::new(String::new()));
         entry.address = address;
     }
 
@@ -398,12 +401,18 @@ impl AddressBook {
         for (server, entry) in gossip.addresses {
             let mut addresses = self.addresses.borrow_mut();
             match addresses.get_mut(&server) {
+                // Ignore what others say about this server, and addresses from earlier starts.
                 _ if server == self.me => {}
                 Some(known) if known.start > entry.start => {}
+                // The server has not moved, but the sender may know its HTTP address.
                 Some(known) if known.start == entry.start => {
-                    known.http = entry.http.or(known.http.take())
+                    if entry.http.is_some() {
+                        known.http = entry.http;
+                    }
                 }
-                _ => drop(addresses.insert(server, entry)),
+                _ => {
+                    addresses.insert(server, entry);
+                }
             }
         }
 
@@ -423,21 +432,23 @@ impl AddressBook {
         // A leader that is being removed remains the leader until the change is complete.
         let has_joined = self.stage() == Stage::Member && !self.is_joining.get();
         let removed = !is_member && state.role != Role::Leader && has_joined;
-        if self.removed.send_if_modified(|before| std::mem::replace(before, removed) != removed)
-            && removed
-        {
+        if *self.removed.borrow() == removed {
+            return;
+        }
+        self.removed.send_replace(removed);
+        if removed {
             tracing::warn!("removed from the cluster: stop this server and delete its data");
         }
     }
 
     fn save(&self) -> io::Result<()> {
-        let addresses = self.addresses.borrow();
-        let format_line = |(server, entry): (&Server, &ServerAddresses)| {
+        let mut text = String::new();
+        for (server, entry) in self.addresses.borrow().iter() {
             let http = entry.http.as_deref().unwrap_or_default();
-            format!("{server} {} {} {http}", entry.address, entry.start).trim_end().to_owned()
-                + "\n"
-        };
-        self.dir.write("places", &addresses.iter().map(format_line).collect::<String>())
+            text += format!("{server} {} {} {http}", entry.address, entry.start).trim_end();
+            text += "\n";
+        }
+        self.dir.write(ADDRESSES_FILE, &text)
     }
 }
 
@@ -446,17 +457,24 @@ impl AddressBook {
 async fn is_same_address(first: &str, second: &str) -> bool {
     const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
-    let lookup = async |address| {
-        timeout(LOOKUP_TIMEOUT, system::resolve(address))
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_default()
-    };
-    first.eq_ignore_ascii_case(second) || {
-        let (first_sockets, second_sockets) = tokio::join!(lookup(first), lookup(second));
-        first_sockets.iter().any(|socket| second_sockets.contains(socket))
+    if first.eq_ignore_ascii_case(second) {
+        return true;
     }
+    let lookup = async |address| match timeout(LOOKUP_TIMEOUT, system::resolve(address)).await {
+        Ok(Ok(sockets)) => sockets,
+        _ => Vec::new(),
+    };
+    let (first_sockets, second_sockets) = tokio::join!(lookup(first), lookup(second));
+    first_sockets.iter().any(|socket| second_sockets.contains(socket))
+}
+
+/// Reads the stored addresses; none if the file does not exist.
+fn read_addresses(dir: &DataDir) -> io::Result<BTreeMap<Server, ServerAddresses>> {
+    let text = dir.read(ADDRESSES_FILE)?.unwrap_or_default();
+    text.lines()
+        .filter(|line| !line.trim().is_empty())
+        .map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error(ADDRESSES_FILE, line)))
+        .collect()
 }
 
 fn parse_entry(line: &str) -> Option<(Server, ServerAddresses)> {

@@ -50,11 +50,17 @@ const RESULT_TTL: Duration = Duration::from_secs(10);
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A probe that checks one incarnation of a server.
+#[derive(Clone)]
 struct Probe {
     identity: DiskIdentity,
     started_at: Instant,
-    /// The result and when it was obtained.
-    result: Option<(Instant, Result<(), PeerRefusal>)>,
+    state: ProbeState,
+}
+
+#[derive(Clone)]
+enum ProbeState {
+    Running,
+    Finished { at: Instant, result: Result<(), PeerRefusal> },
 }
 
 /// A server that has not been added yet.
@@ -63,6 +69,17 @@ pub(super) struct Applicant {
     pub(super) last_contact: Instant,
 }
 
+/// Converts a refusal to the error of a connection attempt.
+fn to_denial(PeerRefusal { reason, consequence }: PeerRefusal) -> io::Error {
+    let kind = match consequence {
+        // Temporary refusals are not reported to operators.
+        RefusalAction::AskAgain => ErrorKind::WouldBlock,
+        _ => ErrorKind::PermissionDenied,
+    };
+    io::Error::new(kind, reason)
+}
+
+/// What this server knows about the others, and needs to decide on their connections.
 pub(crate) struct Admission {
     pub(crate) disks: Rc<Disks>,
     pub(crate) address_book: Rc<AddressBook>,
@@ -130,6 +147,7 @@ impl Admission {
         }
         self.disks.accept(server, identity.into(), address)?;
 
+        // The members' profiles follow the history, except from earlier versions.
         let profiles = match decode::<(DiskHistory, _)>(extension) {
             Ok((_, profiles)) => profiles,
             Err(_) => {
@@ -179,14 +197,7 @@ impl Admission {
         )
         .await?;
 
-        let to_denial = |PeerRefusal { reason, consequence }| {
-            // Temporary refusals are not reported to operators.
-            let is_temporary = consequence == RefusalAction::AskAgain;
-            io::Error::new(
-                if is_temporary { ErrorKind::WouldBlock } else { ErrorKind::PermissionDenied },
-                reason,
-            )
-        };
+        // Handle the other server's decision about this one.
         let welcome = reply.answer.map_err(|reason| {
             let refusal =
                 PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
@@ -194,6 +205,7 @@ impl Admission {
             to_denial(refusal)
         })?;
 
+        // Check the other server.
         if let Some(certificate) = &certificate {
             // A restored cluster may reach a listed server before that one asks to join.
             self.accept_applicant(welcome.server, certificate);
@@ -202,6 +214,7 @@ impl Admission {
             self.admit(welcome.server, &welcome.card, &reply.extension, Some(address)).await;
         result.map_err(to_denial)?;
 
+        // With TLS, the connection ends when its certificate is no longer trusted.
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
         let mut trust = Trust::new(tls, Some(certificate));
@@ -226,38 +239,17 @@ impl Admission {
 
         let deadline = Instant::now() + timeout;
         loop {
-            let (started_at, result) = match self
-                .probes
-                .borrow()
-                .get(&server)
-                .filter(|probe| probe.identity == identity)
-            {
-                Some(Probe { started_at, result, .. }) => (Some(*started_at), result.clone()),
-                None => (None, None),
-            };
-            match result {
-                Some((finished_at, result))
-                    if finished_at.elapsed()
-                        < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
-                {
-                    return result;
-                }
-                None if started_at.is_some() => {}
-                _ => {
-                    let started_at = started_at.unwrap_or_else(Instant::now);
-                    let probe = Probe { identity, started_at, result: None };
-                    self.probes.borrow_mut().insert(server, probe);
-                    let admission = self.clone();
-                    let addresses = addresses.clone();
-                    tokio::task::spawn_local(async move {
-                        let result =
-                            admission.find_original(server, identity, addresses, started_at).await;
-                        if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
-                            && probe.identity == identity
-                        {
-                            probe.result = Some((Instant::now(), result));
-                        }
-                    });
+            // Use the result of a recent probe of this incarnation, or make sure that one runs.
+            let probe = self.probes.borrow().get(&server).cloned();
+            match probe.filter(|probe| probe.identity == identity) {
+                None => self.start_probe(server, identity, addresses.clone(), Instant::now()),
+                Some(Probe { state: ProbeState::Running, .. }) => {}
+                Some(Probe { state: ProbeState::Finished { at, result }, started_at, .. }) => {
+                    let lifetime = if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT };
+                    if at.elapsed() < lifetime {
+                        return result;
+                    }
+                    self.start_probe(server, identity, addresses.clone(), started_at);
                 }
             }
 
@@ -270,6 +262,31 @@ impl Admission {
         }
     }
 
+    /// Probes a server's former addresses in a task of its own, which stores the result.
+    /// `started_at` is the time of the first probe for this incarnation.
+    fn start_probe(
+        self: &Rc<Self>,
+        server: Server,
+        identity: DiskIdentity,
+        addresses: BTreeSet<String>,
+        started_at: Instant,
+    ) {
+        let probe = Probe { identity, started_at, state: ProbeState::Running };
+        self.probes.borrow_mut().insert(server, probe);
+
+        let admission = self.clone();
+        tokio::task::spawn_local(async move {
+            let result = admission.find_original(server, identity, addresses, started_at).await;
+            if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
+                && probe.identity == identity
+            {
+                probe.state = ProbeState::Finished { at: Instant::now(), result };
+            }
+        });
+    }
+
+    /// Returns a refusal if another instance of the server runs, or may run, at one of these
+    /// addresses.
     async fn find_original(
         &self,
         server: Server,

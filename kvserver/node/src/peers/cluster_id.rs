@@ -14,13 +14,24 @@ impl Admission {
     /// small enough for programs that read JSON numbers as floating point.
     pub(crate) fn cluster_id(&self) -> Option<u64> {
         let book = &self.address_book;
-        let first = book.initial_members.iter().min().filter(|_| book.stage() != Stage::New)?;
-        let stored =
-            || u64::from_str_radix(book.dir.read(FIRST_DISK_FILE).ok()??.trim_end(), 16).ok();
-        let known = self.disks.all(book.me()).get(first).map(|identity| identity.disk);
+        if book.stage() == Stage::New {
+            return None;
+        }
 
-        // A restored or recovered cluster may have the same disk, but has another internal name.
-        Some((xxh3_64_with_seed(book.cluster.as_bytes(), known.or_else(stored)?) >> 16) + 1)
+        // Find the disk ID of the first member. A server that has never met it may have stored it.
+        let first = book.initial_members.iter().min()?;
+        let disk = match self.disks.all(book.me()).get(first) {
+            Some(identity) => identity.disk,
+            None => {
+                let Ok(Some(text)) = book.dir.read(FIRST_DISK_FILE) else { return None };
+                u64::from_str_radix(text.trim_end(), 16).ok()?
+            }
+        };
+
+        // Hash it with the internal name, because a restored or recovered cluster may have the same
+        // disk. Keep 48 bits.
+        let hash = xxh3_64_with_seed(book.cluster.as_bytes(), disk);
+        Some((hash >> 16) + 1)
     }
 
     /// Returns the header of the traces of this cluster, which is configured with this name.

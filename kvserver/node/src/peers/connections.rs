@@ -168,7 +168,7 @@ impl PeerConnector {
     }
 
     async fn dial(self: Rc<Self>) -> io::Result<Box<dyn Stream>> {
-        let PeerConnector { hello, to, admission, attempts, refusals, metrics } = &*self;
+        let PeerConnector { hello, to, admission, attempts, metrics, .. } = &*self;
         if let Some(reason) = self.blocking_reason() {
             return Err(io::Error::new(ErrorKind::NotConnected, reason));
         }
@@ -192,22 +192,22 @@ impl PeerConnector {
         }
 
         let stream = admission.call(socket, hello, address).await;
-        let refusal = stream
-            .as_ref()
-            .err()
-            .filter(|error| is_refusal(error.kind()))
-            .map(io::Error::to_string);
-        let previous = match &refusal {
-            Some(refusal) => refusals.borrow_mut().insert(*to, refusal.clone()),
+        match &stream {
+            Err(error) if is_refusal(error.kind()) => self.record_refusal(error.to_string()),
             // The connection was accepted, or the other server is down.
-            None => refusals.borrow_mut().remove(to),
-        };
-        // Connections are retried, so log a refusal only when its reason changes.
-        if let Some(refusal) = refusal.filter(|refusal| previous.as_ref() != Some(refusal)) {
-            tracing::error!("cannot connect to {to}: {refusal}");
+            _ => {
+                self.refusals.borrow_mut().remove(to);
+            }
         }
-
         Ok(Box::new(CountingStream { stream: stream?, traffic: metrics.etcd.peer(*to) }))
+    }
+
+    /// Records why the connection was refused. It is retried, so this logs only a new reason.
+    fn record_refusal(&self, reason: String) {
+        let previous = self.refusals.borrow_mut().insert(self.to, reason.clone());
+        if previous.as_ref() != Some(&reason) {
+            tracing::error!("cannot connect to {}: {reason}", self.to);
+        }
     }
 }
 
@@ -257,22 +257,10 @@ impl Dialer<'_> {
     /// Returns the connections that the store needs: to Raft, to replicas, and for leases.
     pub(crate) fn store_connections(&self) -> StoreConnections {
         StoreConnections {
-            raft: self
-                .peer_ids()
-                .map(|server| (server, self.endpoint(server, Purpose::StoreRaft)))
-                .collect(),
-            replicas: self
-                .peer_ids()
-                .map(|server| (server, self.endpoint(server, Purpose::Replica)))
-                .collect(),
-            leases: self
-                .peer_ids()
-                .map(|server| (server, self.endpoint(server, Purpose::Store)))
-                .collect(),
-            kv: self
-                .peer_ids()
-                .map(|server| (server, self.endpoint(server, Purpose::Kv)))
-                .collect(),
+            raft: self.endpoints(Purpose::StoreRaft).collect(),
+            replicas: self.endpoints(Purpose::Replica).collect(),
+            leases: self.endpoints(Purpose::Store).collect(),
+            kv: self.endpoints(Purpose::Kv).collect(),
         }
     }
 
@@ -302,19 +290,30 @@ impl Dialer<'_> {
         (1..=u8::MAX).map(Server).filter(move |server| *server != me)
     }
 
+    /// Returns a connection with this purpose to every possible peer.
+    fn endpoints<Req, Resp>(
+        &self,
+        purpose: Purpose,
+    ) -> impl Iterator<Item = (Server, End<Req, Resp>)>
+    where
+        Req: Serialize + RequestName + 'static,
+        Resp: DeserializeOwned + 'static,
+    {
+        self.peer_ids().map(move |server| (server, self.endpoint(server, purpose)))
+    }
+
     fn endpoint<Req, Resp>(&self, to: Server, purpose: Purpose) -> End<Req, Resp>
     where
         Req: Serialize + RequestName + 'static,
         Resp: DeserializeOwned + 'static,
     {
         let from = self.settings.me.into();
-        // Until servers belong to the same cluster, they only know the cluster name from the
-        // settings.
-        let is_control = purpose == Purpose::Control;
         let admission = self.admission.clone();
-        let cluster =
-            if is_control { &self.settings.cluster } else { &admission.address_book.cluster }
-                .clone();
+        let cluster = match purpose {
+            // Until servers belong to the same cluster, they know only the name in the settings.
+            Purpose::Control => self.settings.cluster.clone(),
+            _ => admission.address_book.cluster.clone(),
+        };
         let identity = Some(admission.disks.identity.clone());
         let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card: identity };
 

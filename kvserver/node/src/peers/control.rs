@@ -87,21 +87,22 @@ pub(crate) async fn query_server(
 ) -> Result<(ClusterView, Service), QueryError> {
     let mut legacy_view = None;
     loop {
-        let connect_control = connect_control();
-        match (connect_control.view(context()).await, legacy_view) {
-            (Ok(view), _) => {
-                let service = connect_control.service(context()).await;
-                return service.map(|service| (view, service)).map_err(QueryError::Rpc);
+        let control = connect_control();
+        match control.view(context()).await {
+            Ok(view) => {
+                let service = control.service(context()).await.map_err(QueryError::Rpc)?;
+                return Ok((view, service));
             }
-            // Older servers close the connection on this request but respond to other requests. A
-            // server that is shutting down also closes it, but does not respond to the next
-            // request.
-            (Err(error), None) if was_closed(&error) => {
-                legacy_view = Some(ClusterView::from(fetch_status().await?))
-            }
-            (Err(error), Some(view)) if was_closed(&error) => return Ok((view, Service::Lab)),
-            (Err(error), _) => return Err(QueryError::Rpc(error)),
+            Err(error) if was_closed(&error) => {}
+            Err(error) => return Err(QueryError::Rpc(error)),
         }
+
+        // Older servers close the connection on this request, but so does a server that is shutting
+        // down. A server counts as older if it reports its status and then closes it again.
+        if let Some(view) = legacy_view {
+            return Ok((view, Service::Lab));
+        }
+        legacy_view = Some(ClusterView::from(fetch_status().await?));
     }
 }
 

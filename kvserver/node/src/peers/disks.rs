@@ -21,6 +21,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const FILE: &str = "disks";
+/// Stands for an unknown address in the file.
+const NO_ADDRESS: &str = "-";
 /// The interval at which the file is updated if only log indexes have advanced.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -53,9 +55,15 @@ fn parse(line: &str) -> Option<(Server, KnownServer)> {
         start: incarnation,
         nonce: u64::from_str_radix(fields.next()?, 16).ok()?,
     };
-    let address = fields.next().filter(|address| *address != "-").map(str::to_owned);
+    let address = fields.next().filter(|address| *address != NO_ADDRESS).map(str::to_owned);
     let confirmed = fields.next().map_or(Some(0), |index| index.parse().ok())?;
     Some((server, KnownServer { identity, address, confirmed_index: confirmed }))
+}
+
+fn format_line(server: Server, record: &KnownServer) -> String {
+    let DiskIdentity { disk, start, nonce } = record.identity;
+    let address = record.address.as_deref().unwrap_or(NO_ADDRESS);
+    format!("{server} {disk:016x} {start} {nonce:016x} {address} {}\n", record.confirmed_index)
 }
 
 impl Disks {
@@ -150,23 +158,19 @@ impl Disks {
         }
 
         self.known_servers.borrow_mut().insert(server, record);
-        let save_result = match self.save() {
+        let Err(error) = self.save() else { return Ok(()) };
+        if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
             // The file will be written later. Refusing the server would be worse than forgetting
             // its start.
-            Err(error)
-                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
-            {
-                Ok(())
-            }
-            save_result => save_result,
+            return Ok(());
+        }
+
+        // Undo the change, and refuse the server.
+        match previous {
+            Some(previous) => self.known_servers.borrow_mut().insert(server, previous),
+            None => self.known_servers.borrow_mut().remove(&server),
         };
-        save_result.map_err(|error| {
-            match previous {
-                Some(previous) => self.known_servers.borrow_mut().insert(server, previous),
-                None => self.known_servers.borrow_mut().remove(&server),
-            };
-            format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into()
-        })
+        Err(format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into())
     }
 
     /// Records that a server's log is committed and durable up to `index`. The server either
@@ -246,15 +250,8 @@ impl Disks {
         let folder = self.dir.folder.clone();
 
         let known = self.known_servers.borrow();
-        let format_line = |(
-            server,
-            KnownServer { identity, address, confirmed_index: confirmed },
-        ): (&Server, &KnownServer)| {
-            let DiskIdentity { disk, start, nonce } = identity;
-            let address = address.as_deref().unwrap_or("-");
-            format!("{server} {disk:016x} {start} {nonce:016x} {address} {confirmed}\n")
-        };
-        let text: String = known.iter().map(format_line).collect();
+        let text: String =
+            known.iter().map(|(server, record)| format_line(*server, record)).collect();
 
         move || {
             // A thread that panicked has not written anything.

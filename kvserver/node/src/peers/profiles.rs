@@ -72,8 +72,11 @@ impl Profiles {
         let mut has_changed = false;
         for (server, profile) in reported {
             let is_newer = known.get(&server).is_none_or(|old| old.start < profile.start);
-            if server != self.me && (server == sender || is_newer) {
-                has_changed |= known.insert(server, profile) != Some(profile);
+            // A server knows best about itself. About others, only a later start counts.
+            let is_trusted = server != self.me && (server == sender || is_newer);
+            if is_trusted && known.get(&server) != Some(&profile) {
+                known.insert(server, profile);
+                has_changed = true;
             }
         }
 

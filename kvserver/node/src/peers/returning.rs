@@ -15,6 +15,7 @@ use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use futures::future::{join_all, select_ok};
 use labrpc::{context, system};
 use raft::core::Server;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -31,12 +32,12 @@ impl Peers {
         let address_book = &self.admission.address_book;
         while address_book.stage() == Stage::Checking {
             let responses = self.query_peers().await;
-            let mut refusals = responses.iter().filter_map(|(_, refusal)| refusal.as_ref());
-            for refusal in refusals.clone() {
+            let refusals: Vec<&PeerRefusal> = responses.values().flatten().collect();
+            for refusal in &refusals {
                 address_book.handle_refusal(refusal);
             }
 
-            if refusals.any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
+            if refusals.iter().any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
@@ -49,7 +50,7 @@ impl Peers {
             address_book.start_returning();
             // The peers now record this start. If another instance of this server got there first,
             // they refuse this one.
-            let exchanges = responses.into_iter().map(|(server, _)| self.gossip_with(server));
+            let exchanges = responses.into_keys().map(|server| self.gossip_with(server));
             join_all(exchanges).await;
             if address_book.stage() == Stage::Returning {
                 address_book.become_member();
@@ -59,7 +60,7 @@ impl Peers {
 
     /// Asks all peers whether this server may rejoin. Returns those that responded, each with its
     /// refusal, if any.
-    async fn query_peers(&self) -> Vec<(Server, Option<PeerRefusal>)> {
+    async fn query_peers(&self) -> BTreeMap<Server, Option<PeerRefusal>> {
         let Admission { address_book, disks, .. } = &*self.admission;
         let requests = self.members().map(async |(server, peer)| {
             let addresses = address_book.addresses_of(server);
@@ -77,7 +78,10 @@ impl Peers {
                 disks.identity.clone(),
                 disks.history.clone(),
             );
-            Some((server, timeout(CHECK_TIMEOUT, request).await.ok()?.ok()?.err()))
+            match timeout(CHECK_TIMEOUT, request).await {
+                Ok(Ok(decision)) => Some((server, decision.err())),
+                _ => None,
+            }
         });
 
         join_all(requests).await.into_iter().flatten().collect()

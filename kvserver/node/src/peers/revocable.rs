@@ -43,13 +43,10 @@ impl<F: FnMut() -> bool + Unpin> AsyncRead for RevocableStream<F> {
             buffer.set_filled(filled);
         }
 
+        // Fail once the grace period is over.
         let grace_period = self.grace_period;
-        ready!(
-            self.close_timer
-                .get_or_insert_with(|| Box::pin(sleep(grace_period)))
-                .as_mut()
-                .poll(context)
-        );
+        let timer = self.close_timer.get_or_insert_with(|| Box::pin(sleep(grace_period)));
+        ready!(timer.as_mut().poll(context));
         Poll::Ready(Err(io::Error::new(
             ErrorKind::PermissionDenied,
             "the other server is no longer trusted",

@@ -123,6 +123,7 @@ impl Admission {
             };
         }
 
+        // Accept the known key, or any key if none is known. For another one, ask the member.
         let key = certificate.key();
         if self.roster.key(server).is_none_or(|known| known == key) {
             return PeerStatus::Member;
@@ -176,8 +177,10 @@ impl Admission {
     pub(crate) async fn fetch_certificate(&self, server: Server) -> Option<PeerCertificate> {
         let tls = self.tls.as_ref()?;
         let fetch = async |address: String| {
-            let socket = labrpc::system::connect(&address).await.ok()?.0;
-            PeerCertificate::of(tls.connect(socket, &server_name(server)).await.ok()?.get_ref().1)
+            let (socket, _) = labrpc::system::connect(&address).await.ok()?;
+            let stream = tls.connect(socket, &server_name(server)).await.ok()?;
+            let (_, session) = stream.get_ref();
+            PeerCertificate::of(session)
         };
         for address in self.address_book.addresses_of(server) {
             if let Ok(Some(certificate)) = timeout(CONNECT_TIMEOUT, fetch(address)).await {

@@ -20,8 +20,8 @@ struct Report {
 
 #[derive(Default, Serialize, Deserialize)]
 struct RosterState {
-    /// Without it, a server that has missed a change would refuse the new leader, and never catch
-    /// up.
+    /// The report with the highest index. Without it, a server that has missed a change would
+    /// refuse the new leader, and never catch up.
     newest: Report,
     keys: BTreeMap<Server, KeyId>,
 }
@@ -84,12 +84,13 @@ impl Roster {
 
     pub(crate) fn set_key(&self, server: Server, key: &KeyId) {
         let mut state = self.state.borrow_mut();
-        if state.keys.insert(server, key.clone()).as_ref() != Some(key) {
+        if state.keys.get(&server) != Some(key) {
+            state.keys.insert(server, key.clone());
             self.save(&state);
         }
     }
 
-    /// A failure is not fatal, because the other members provide the same information again.
+    /// Writes the file. A failure is not fatal, because other members report the same again.
     fn save(&self, state: &RosterState) {
         let json = serde_json::to_string(state).expect("the keys of the map are text");
         if let Err(error) = self.dir.write(FILE, &json) {

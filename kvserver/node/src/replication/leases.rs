@@ -103,6 +103,17 @@ impl Deadlines {
             self.by_time.remove(&(previous, lease));
         }
     }
+
+    /// Marks a batch of leases whose time is up as expiring, and returns them.
+    fn take_due(&mut self, now: Duration) -> Vec<LeaseId> {
+        let overdue = self.by_time.iter().take_while(|(deadline, _)| *deadline <= now);
+        let due: Vec<LeaseId> = overdue.take(MAX_BATCH).map(|(_, lease)| *lease).collect();
+        for lease in &due {
+            self.remove(*lease);
+        }
+        self.expiring.extend(&due);
+        due
+    }
 }
 
 impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
@@ -146,6 +157,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         self.replica.with_log(|log| log.machine.as_mut().store.lease_ttl(lease))
     }
 
+    /// Runs until the server stops. Only the leader keeps timers.
     async fn track_expiry(&self) {
         loop {
             self.host.sleep_until(self.host.now() + CHECK_INTERVAL).await;
@@ -157,20 +169,23 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             } else if self.deadlines.borrow().term == state.term {
                 self.expire_due_leases(state.term).await;
             } else if self.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
-                // At this point, this server has executed everything that earlier leaders
-                // committed.
-                let leases: Vec<LeaseId> = self.replica.with_log(|log| {
-                    log.machine.as_mut().store.leases().map(|(id, _)| id).collect()
-                });
-                *self.deadlines.borrow_mut() =
-                    Deadlines { term: state.term, ..Deadlines::default() };
-                for batch in leases.chunks(STEP) {
-                    for lease in batch {
-                        self.reset_ttl(*lease);
-                    }
-                    self.replica.pacer.turn().await;
-                }
+                self.start_timers(state.term).await;
             }
+        }
+    }
+
+    /// Gives every lease its full TTL. This new leader must have executed everything that earlier
+    /// leaders committed.
+    async fn start_timers(&self, term: Term) {
+        let leases: Vec<LeaseId> = self
+            .replica
+            .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
+        *self.deadlines.borrow_mut() = Deadlines { term, ..Deadlines::default() };
+        for batch in leases.chunks(STEP) {
+            for lease in batch {
+                self.reset_ttl(*lease);
+            }
+            self.replica.pacer.turn().await;
         }
     }
 
@@ -180,9 +195,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
     /// Removes the timers of revoked leases, and starts those of new ones.
     fn update_timers(&self) {
-        for lease in
-            self.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases))
-        {
+        let changed_leases =
+            self.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases));
+        for lease in changed_leases {
             self.deadlines.borrow_mut().remove(lease);
             self.deadlines.borrow_mut().expiring.remove(&lease);
             self.reset_ttl(lease);
@@ -201,27 +216,14 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
+    /// Appends an expiry entry for each lease whose time is up.
     async fn expire_due_leases(&self, term: Term) {
-        let due: Vec<LeaseId> = {
-            let deadlines = &mut *self.deadlines.borrow_mut();
-            let now = self.host.now();
-            let due = deadlines
-                .by_time
-                .iter()
-                .take_while(|(deadline, _)| *deadline <= now)
-                .take(MAX_BATCH);
-            let due: Vec<LeaseId> = due.map(|(_, lease)| *lease).collect();
-            for lease in &due {
-                deadlines.remove(*lease);
-            }
-            deadlines.expiring.extend(&due);
-            due
-        };
-
+        let due = self.deadlines.borrow_mut().take_due(self.host.now());
         if due.is_empty() {
             return;
         }
 
+        // Keep new grants of these IDs out of the log until the expiry entries are in it.
         self.reserved_ids.borrow_mut().extend(&due);
         let still_expiring = || {
             self.update_timers();
@@ -232,7 +234,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         };
         let deadline = self.host.now() + EXPIRY_TIMEOUT;
 
-        // A revocation and a new grant may be on their way into the log.
+        // Execute the entries that are already in the log, which may revoke a lease and grant its
+        // ID again. Then expire the leases that are left.
         let flush_result =
             select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
         if let Either::Left((Ok(()), _)) = flush_result {
@@ -290,6 +293,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         .await
     }
 
+    /// Repeats a call until it succeeds or the deadline passes. `call` receives the connection to
+    /// the leader, or `None` if that is this server.
     async fn call_leader<T>(
         &self,
         deadline: Duration,
@@ -344,13 +349,14 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     async fn ttl_as_leader(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
         self.confirm_leadership().await?;
         let deadlines = self.deadlines.borrow();
-        let remaining = deadlines
-            .by_lease
-            .get(&lease)
-            .map(|deadline| deadline.saturating_sub(self.host.now()).as_secs_f64().ceil() as i64);
-        // An expiring lease has no timer, and a new leader may not have started all timers yet.
-        let remaining = remaining.or(deadlines.expiring.contains(&lease).then_some(0));
-        Ok(self.granted_ttl(lease).map(|granted| (remaining.unwrap_or(granted), granted)))
+        let Some(granted) = self.granted_ttl(lease) else { return Ok(None) };
+        let remaining = match deadlines.by_lease.get(&lease) {
+            Some(deadline) => deadline.saturating_sub(self.host.now()).as_secs_f64().ceil() as i64,
+            None if deadlines.expiring.contains(&lease) => 0,
+            // A new leader may not have started all timers yet.
+            None => granted,
+        };
+        Ok(Some((remaining, granted)))
     }
 }
 

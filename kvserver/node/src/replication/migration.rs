@@ -36,11 +36,12 @@ pub fn read_migration_entry(entry: &[u8]) -> Option<Revision> {
 
 /// Returns the request in a lab service entry, or `None` for any other entry.
 pub fn lab_request(entry: &[u8]) -> Option<Entry> {
+    if crate::replication::is_replica_entry(entry) {
+        return None;
+    }
     // This is the encoding of `Request` in released versions.
-    let (op, call) = decode::<(Op, KvCall)>(entry)
-        .ok()
-        .filter(|_| !crate::replication::is_replica_entry(entry))?;
-    (!call.is_get()).then_some(Entry::Numbered(op, call))
+    let (op, call) = decode::<(Op, KvCall)>(entry).ok()?;
+    if call.is_get() { None } else { Some(Entry::Numbered(op, call)) }
 }
 
 impl StoreMachine {

@@ -23,26 +23,33 @@ const MAX_COLLECTORS: usize = 2;
 /// as much as one result may.
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 
+/// Hands out turns. A turn allows one step of a long read, after which it must queue up again.
 pub(crate) struct Pacer {
     host: Rc<dyn Host>,
     turns: mpsc::UnboundedSender<oneshot::Sender<()>>,
+    /// Limits the large results that are being collected.
     collectors: Semaphore,
+    /// The size of the results that wait for their clients.
     unsent_bytes: Rc<Cell<usize>>,
     max_result_bytes: Cell<usize>,
 }
 
 /// Counts a result as unsent until it is dropped.
-pub(crate) struct Unsent(Rc<Cell<usize>>, usize);
+pub(crate) struct Unsent {
+    total: Rc<Cell<usize>>,
+    bytes: usize,
+}
 
 impl Drop for Unsent {
     fn drop(&mut self) {
-        self.0.set(self.0.get() - self.1);
+        self.total.set(self.total.get() - self.bytes);
     }
 }
 
 impl Pacer {
     pub(crate) fn start(host: Rc<dyn Host>) -> Pacer {
         let (turns, mut waiting) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
+        // Grant a few turns at a time, and let other tasks run before each round.
         host.spawn(Box::pin(async move {
             let mut round = Vec::new();
             while waiting.recv_many(&mut round, TURNS_PER_ROUND).await > 0 {
@@ -99,7 +106,7 @@ impl Pacer {
     pub(crate) fn unsent<T>(&self, count: usize) -> Unsent {
         let bytes = (count * size_of::<T>()).min(self.max_unsent_bytes() / 2);
         self.unsent_bytes.set(self.unsent_bytes.get() + bytes);
-        Unsent(self.unsent_bytes.clone(), bytes)
+        Unsent { total: self.unsent_bytes.clone(), bytes }
     }
 
     pub(crate) fn is_full(&self) -> bool {

@@ -11,9 +11,11 @@ use tokio::sync::oneshot;
 /// The name of a user, or `None` for all other callers.
 type Name = Option<String>;
 
+/// A watcher is woken by dropping its sender.
 #[derive(Debug, Default)]
 pub(crate) struct Rechecks {
     by_user: BTreeMap<Name, Vec<oneshot::Sender<()>>>,
+    /// The watchers that are scheduled to be woken.
     due: Vec<oneshot::Sender<()>>,
 }
 
@@ -21,6 +23,7 @@ impl Rechecks {
     /// Returns a channel that closes when the caller may have lost a permission.
     pub(crate) fn subscribe(&mut self, caller: &Caller) -> oneshot::Receiver<()> {
         let watchers = self.by_user.entry(caller.name().map(str::to_owned)).or_default();
+        // Before the list grows, remove the watchers that have ended.
         if watchers.len() == watchers.capacity() {
             watchers.retain(|watcher| !watcher.is_closed());
             watchers.reserve(watchers.len());
@@ -56,8 +59,13 @@ impl Rechecks {
         }
     }
 
+    /// Schedules the watchers of these callers to be woken.
     pub(crate) fn schedule(&mut self, names: Vec<Name>) {
-        self.due.extend(names.iter().filter_map(|name| self.by_user.remove(name)).flatten());
+        for name in names {
+            if let Some(watchers) = self.by_user.remove(&name) {
+                self.due.extend(watchers);
+            }
+        }
     }
 
     /// Wakes up to `count` scheduled watchers. Returns whether more are left.

@@ -6,6 +6,8 @@
 //! - All servers compute the same response. If a request gets no response, it takes effect at most
 //!   once, and the client is told that the outcome is unknown.
 //!
+//! A *run* or *incarnation* is one start of a server. Its number is part of each request's ID.
+//!
 //! Decision: followers forward log entries, not requests. Reason: the leader only has to maintain
 //! the log, and a lost response does no harm because the entry can be proposed again. Rejected:
 //! sessions that store results, which would hold memory for every client forever.
@@ -44,6 +46,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The timeout for a response from another server. After a timeout, that server may still have
 /// appended the entry to its log.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A run's number is the time in milliseconds, followed by this many random bits.
+const JITTER_BITS: u32 = 20;
 
 /// A server's replica of a state machine. Clones share the same replica.
 pub struct Replica<M: Machine>(Rc<Shared<M>>);
@@ -87,6 +92,7 @@ pub struct Shared<M: Machine> {
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
+    /// Checks whether a server runs an earlier release.
     version_check: OnceCell<Box<dyn Fn(Server) -> bool>>,
     /// Set if requests are recorded.
     tracer: OnceCell<Tracer<M::Answer>>,
@@ -162,6 +168,7 @@ impl<M: Machine> State<M> {
                     return self.start_new_incarnation(me, || Outcome::LOST);
                 }
 
+                // Fail the waiting requests that the snapshot contains: their responses are lost.
                 let is_current = last_start == self.incarnation;
                 let is_lost =
                     |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
@@ -205,12 +212,12 @@ impl<M: Machine> Replica<M> {
         machine: M,
         start_raft: impl FnOnce(Deliver) -> Result<Raft, E>,
     ) -> Result<Self, E> {
-        let jitter = host.draw(0..=(1 << 20) - 1);
+        let jitter = host.draw(0..=(1 << JITTER_BITS) - 1);
         let state = State {
             log: Log { machine, executed: ExecutedRequests::default(), applied: (0, 0) },
             // Higher than in all earlier runs, unless the clock was set back. In that case the
             // first request reveals the conflict.
-            incarnation: ((host.now().as_millis() as u64) << 20) + jitter,
+            incarnation: ((host.now().as_millis() as u64) << JITTER_BITS) + jitter,
             jitter,
             last_number: 0,
             waiters: BTreeMap::new(),
@@ -299,8 +306,9 @@ impl<M: Machine> Replica<M> {
     /// Waits until this leader has executed every entry that it accepted before this call,
     /// committed or not.
     pub(crate) async fn flush(&self) -> Result<(), NotAccepted> {
-        let (index, term) =
-            self.append(vec![EMPTY_ENTRY.to_vec()]).await.pop().ok_or(NotAccepted::Unknown)??;
+        // Append an empty entry, and wait until it has been executed.
+        let mut results = self.append(vec![EMPTY_ENTRY.to_vec()]).await;
+        let (index, term) = results.pop().unwrap_or(Err(NotAccepted::Unknown))?;
         match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term)))
             .await
         {
@@ -318,8 +326,10 @@ impl<M: Machine> Replica<M> {
     }
 
     fn leader_supports_new_rpcs(&self) -> bool {
-        let check = self.version_check.get().zip(self.raft().state().leader_id);
-        check.is_none_or(|(is_older, leader)| !is_older(leader))
+        match (self.version_check.get(), self.raft().state().leader_id) {
+            (Some(is_older), Some(leader)) => !is_older(leader),
+            _ => true,
+        }
     }
 
     /// Calls `f` with the current state of the machine.
@@ -395,10 +405,8 @@ impl<M: Machine> Replica<M> {
         match self.raft().state().leader_id {
             Some(leader) if leader == self.me => Ok(None),
             Some(leader) => {
-                let connection = self.peers.get(&leader).cloned();
-                connection
-                    .map(|connection| Some(ReplicaRpcClient::from(connection)))
-                    .ok_or(NotAccepted::NotLeader)
+                let connection = self.peers.get(&leader).ok_or(NotAccepted::NotLeader)?;
+                Ok(Some(ReplicaRpcClient::from(connection.clone())))
             }
             None => Err(NotAccepted::NotLeader),
         }
@@ -407,7 +415,8 @@ impl<M: Machine> Replica<M> {
     /// Returns how far this server has got in the log. The machine never sees Raft's own entries,
     /// but a read must wait for them too: a membership change decides whose certificates are valid.
     fn executed_index(&self) -> Index {
-        self.state.borrow().log.applied.0.max(self.raft().state().commit_index)
+        let (applied, _) = self.state.borrow().log.applied;
+        applied.max(self.raft().state().commit_index)
     }
 
     async fn wait_until_executed(&self, index: Index) {

@@ -4,6 +4,7 @@
 //! Invariant: they have the same effects as in earlier versions, so existing logs and clients
 //! remain valid.
 
+use crate::replication::store_machine::{LastWrite, Sessions};
 use crate::replication::{NO_RESULTS, StoreMachine};
 use kv_store::auth::{Access, Caller};
 use kv_store::{Bytes, Command, Delete, Keys, Operation, Put, Requirement};
@@ -42,25 +43,32 @@ impl StoreMachine {
             return KvOutcome::Unknown {};
         }
 
-        let user = caller.name().filter(|_| auth.enabled);
-        // The first attempt may have been executed before authentication was enabled.
-        let tables =
-            user.and_then(|user| self.user_sessions.get(user)).into_iter().chain([&self.sessions]);
-        match tables.filter_map(|table| table.0.get(&op.client_id)).max_by_key(|(last, _)| *last) {
-            Some((last, outcome)) if *last == op.op_id => return outcome.clone(),
+        // Recognize a retry by the client's last write.
+        let user = if auth.enabled { caller.name() } else { None };
+        match self.last_write(user, op.client_id) {
+            Some(last) if last.op_id == op.op_id => return last.outcome.clone(),
             // A late retry. The client has moved on to its next operation and is no longer waiting
             // for a response.
-            Some((last, _)) if *last > op.op_id => return KvOutcome::Unknown {},
+            Some(last) if last.op_id > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
 
+        // Execute the operation, and remember its outcome.
         let outcome = self.execute_call(caller, call);
-        let table = match user {
+        let Sessions(table) = match user {
             Some(user) => self.user_sessions.entry(user.to_owned()).or_default(),
             None => &mut self.sessions,
         };
-        table.0.insert(op.client_id, (op.op_id, outcome.clone()));
+        table.insert(op.client_id, LastWrite { op_id: op.op_id, outcome: outcome.clone() });
         outcome
+    }
+
+    /// Returns a client's last write from its user's table or the anonymous one. The first attempt
+    /// may have been executed before authentication was enabled.
+    fn last_write(&self, user: Option<&str>, client_id: u32) -> Option<&LastWrite> {
+        let user_table = user.and_then(|user| self.user_sessions.get(user));
+        let tables = user_table.into_iter().chain([&self.sessions]);
+        tables.filter_map(|Sessions(table)| table.get(&client_id)).max_by_key(|last| last.op_id)
     }
 
     /// Whether a client with this ID has written anything.
@@ -68,7 +76,7 @@ impl StoreMachine {
         self.user_sessions
             .values()
             .chain([&self.sessions])
-            .any(|table| table.0.contains_key(&client_id))
+            .any(|Sessions(table)| table.contains_key(&client_id))
     }
 
     /// Returns to a single table of sessions if authentication has been disabled, because retries
@@ -77,11 +85,12 @@ impl StoreMachine {
         if self.store.auth().enabled {
             return;
         }
-        for (client, session) in
-            std::mem::take(&mut self.user_sessions).into_values().flat_map(|table| table.0)
-        {
-            if self.sessions.0.get(&client).is_none_or(|(last, _)| *last < session.0) {
-                self.sessions.0.insert(client, session);
+        let Sessions(merged) = &mut self.sessions;
+        for Sessions(table) in std::mem::take(&mut self.user_sessions).into_values() {
+            for (client, write) in table {
+                if merged.get(&client).is_none_or(|last| last.op_id < write.op_id) {
+                    merged.insert(client, write);
+                }
             }
         }
     }
@@ -89,17 +98,19 @@ impl StoreMachine {
     /// Executes an operation. It fails if the caller lacks the permission.
     pub(crate) fn execute_call(&mut self, caller: &Caller, call: &KvCall) -> KvOutcome {
         let key: Bytes = call.key().into();
-        if self
-            .store
-            .authorize(caller, Requirement::Keys(required_access(call), &Keys::One(key.clone())))
-            .is_err()
+        let access = required_access(call);
+        if self.store.authorize(caller, Requirement::Keys(access, &Keys::One(key.clone()))).is_err()
         {
             return KvOutcome::Failed {};
         }
 
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
-        let current = (required_access(call) == Access::ReadWrite).then(|| self.store.value(&key));
-        let current = current.flatten().cloned().unwrap_or_default();
+        let current = match required_access(call) {
+            Access::ReadWrite => self.store.value(&key).cloned().unwrap_or_default(),
+            Access::Read | Access::Write => Bytes::default(),
+        };
+
+        // Compute the new value. An oversized append is refused like a failed compare-and-swap.
         let refused = KvOutcome::Swapped { swapped: false };
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },

@@ -132,6 +132,7 @@ impl SnapshotParts {
         }
 
         match self.snapshot.next(&machine.store, PART_BYTES) {
+            // A key without versions stands for a long history, which the next calls collect.
             Next::Part(keys) if keys[0].versions.is_empty() => {
                 let key = keys[0].key.clone();
                 self.long_history = Some(LongHistory { key, count: 0, bytes: 0, written: None });
@@ -193,10 +194,12 @@ impl Part {
 
     /// Encodes this part on demand. No piece has more than one version of a key.
     pub(crate) fn into_pieces(self) -> Box<dyn Iterator<Item = Vec<u8>>> {
+        // Each part in the file is its length, followed by an encoded `Content`.
         let content = match self.0 {
             Unencoded::Nothing => return Box::new(std::iter::empty()),
             Unencoded::LongHistory(LongHistory { key, count, bytes, .. }) => {
-                let start = encode(&(KEYS_TAG, 1_usize, key, count));
+                let key_count = 1_usize;
+                let start = encode(&(KEYS_TAG, key_count, key, count));
                 let length = (start.len() + bytes) as u64;
                 return Box::new([length.to_le_bytes().to_vec(), start].into_iter());
             }
@@ -214,13 +217,14 @@ impl Part {
         };
 
         let start = [header, encode(&(KEYS_TAG, keys.len()))];
-        Box::new(start.into_iter().chain(keys.into_iter().flat_map(
-            |KeyHistory { key, versions }| {
-                let start = [encode(&(key, versions.len()))];
-                start.into_iter().chain(versions.into_iter().map(|version| encode(&version)))
-            },
-        )))
+        Box::new(start.into_iter().chain(keys.into_iter().flat_map(history_pieces)))
     }
+}
+
+/// Encodes a key with its number of versions, and then each version.
+fn history_pieces(KeyHistory { key, versions }: KeyHistory) -> impl Iterator<Item = Vec<u8>> {
+    let start = encode(&(key, versions.len()));
+    std::iter::once(start).chain(versions.into_iter().map(|version| encode(&version)))
 }
 
 /// Decodes one part piece by piece.
@@ -246,7 +250,9 @@ impl<R: Read> PartReader<R> {
     }
 
     fn read_more(&mut self) -> io::Result<()> {
-        self.buffer.drain(..std::mem::take(&mut self.position));
+        // Discard what has been decoded, and read more. The buffer doubles for a large value.
+        self.buffer.drain(..self.position);
+        self.position = 0;
         let limit = self.buffer.len().max(PART_BYTES) as u64;
         match self.reader.by_ref().take(limit).read_to_end(&mut self.buffer)? {
             0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot is truncated")),
@@ -317,10 +323,13 @@ pub(crate) fn load_within(mut reader: impl Read, max_bytes: u64) -> io::Result<L
     let format_error = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
     reader.read_exact(&mut first_bytes).map_err(|_| format_error())?;
-    let first = if is_store_snapshot(&first_bytes) { PartReader::open(&mut reader)? } else { None };
-    let first = first.map(|mut part| part.decode()).transpose()?;
-    let Some(Content::Head(executed, sessions, head)) = first else { return Err(format_error()) };
+    if !is_store_snapshot(&first_bytes) {
+        return Err(format_error());
+    }
 
+    // The first part is the head. All others are added to the store.
+    let first_content = PartReader::open(&mut reader)?.ok_or_else(format_error)?.decode()?;
+    let Content::Head(executed, sessions, head) = first_content else { return Err(format_error()) };
     let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
     while let Some(mut part) = PartReader::open(&mut reader)? {

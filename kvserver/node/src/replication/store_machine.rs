@@ -94,7 +94,14 @@ pub enum EntryResult {
 
 /// The last write of each client that numbers its operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sessions(pub(crate) BTreeMap<u32, (u64, KvOutcome)>);
+pub(crate) struct Sessions(pub(crate) BTreeMap<u32, LastWrite>);
+
+/// Invariant: the order of the fields never changes, because snapshots contain them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LastWrite {
+    pub(crate) op_id: u64,
+    pub(crate) outcome: KvOutcome,
+}
 
 /// The store, and all other state derived from its log.
 #[derive(Debug, Default)]
@@ -170,6 +177,7 @@ impl StoreMachine {
         }
     }
 
+    /// Executes an authorized command, and notifies the leases' timers and the watchers.
     pub(crate) fn execute_command(
         &mut self,
         command: &Command,
@@ -195,6 +203,7 @@ impl StoreMachine {
             self.merge_sessions();
         }
 
+        // Wake the watchers of the keys that have changed.
         if answer.revision > before && !self.watchers.is_empty() {
             for key in self.store.changed_at(answer.revision) {
                 self.watchers.take(key, |watcher| {

@@ -25,6 +25,13 @@ impl From<CommandError> for WatchError {
     }
 }
 
+/// A scan that continues in the watcher's next turn.
+struct PausedScan {
+    scan: EventScan,
+    /// Keeps the store from freeing the history that the scan needs.
+    hold: Hold,
+}
+
 /// Watches keys on one server. To resume on another server, create a watcher that starts at
 /// [`next_revision`](Watcher::next_revision).
 #[derive(Debug)]
@@ -63,7 +70,8 @@ impl Watcher {
                 self.next_revision = self.next_revision.max(last + 1);
             }
             Some(Ok(revision)) => {
-                (self.next_revision, self.notification) = (revision.max(self.next_revision), None)
+                self.next_revision = self.next_revision.max(revision);
+                self.notification = None;
             }
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
@@ -114,21 +122,24 @@ impl Watcher {
     where
         M: Machine + AsMut<StoreMachine>,
     {
-        let (mut paused, mut permit) = (None, None);
+        let mut paused = None;
+        let mut permit = None;
         loop {
             let step = replica.with_log(|log| self.step(log.machine.as_mut(), &mut paused))?;
             if let Some(events) = step {
                 return Ok(events);
             }
-            let max_bytes = replica.pacer.max_result_bytes();
-            if let Some((scan, _)) =
-                paused.take_if(|(scan, _)| size_of_val(&scan.events[..]) > max_bytes)
-            {
+
+            // Stop if the batch has outgrown the memory for a response.
+            let PausedScan { scan, hold } = paused.take().expect("an incomplete step pauses");
+            if size_of_val(&scan.events[..]) > replica.pacer.max_result_bytes() {
                 return self.stop_before_revision(scan);
             }
-            let is_large = paused.as_ref().is_some_and(|(scan, _)| {
-                replica.with_log(|log| will_be_large(scan, &log.machine.as_mut().store))
-            });
+
+            // Let other tasks run before the next step.
+            let is_large =
+                replica.with_log(|log| will_be_large(&scan, &log.machine.as_mut().store));
+            paused = Some(PausedScan { scan, hold });
             Box::pin(replica.pacer.collect(is_large, &mut permit)).await;
         }
     }
@@ -143,10 +154,12 @@ impl Watcher {
         Ok(scan.events[..count].to_vec())
     }
 
+    /// Scans a limited number of changes. Returns the batch if it is complete, and otherwise leaves
+    /// the scan in `paused`.
     fn step(
         &mut self,
         StoreMachine { store, watchers, rechecks, .. }: &mut StoreMachine,
-        paused: &mut Option<(EventScan, Hold)>,
+        paused: &mut Option<PausedScan>,
     ) -> Result<Option<Vec<Event>>, CommandError> {
         store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
         self.recheck.get_or_insert_with(|| rechecks.subscribe(&self.caller));
@@ -154,16 +167,20 @@ impl Watcher {
             return Ok(Some(Vec::new()));
         }
 
-        // If the store has been replaced, the batch starts again.
-        let (mut scan, hold) = match paused.take().filter(|(_, hold)| store.has_hold(hold)) {
-            Some((scan, hold)) => (scan, Some(hold)),
+        // Resume the paused scan, or start one. If the store has been replaced, start again.
+        let resumable = paused.take().filter(|paused| store.has_hold(&paused.hold));
+        let (mut scan, hold) = match resumable {
+            Some(PausedScan { scan, hold }) => (scan, Some(hold)),
             None => (store.scan_events(self.next_revision, STEP)?, None),
         };
-        if !scan.step(store, &self.keys, if hold.is_some() { STEP } else { FIRST_STEP }) {
-            *paused = Some((scan, hold.unwrap_or_else(|| store.hold())));
+        let budget = if hold.is_some() { STEP } else { FIRST_STEP };
+        let is_complete = scan.step(store, &self.keys, budget);
+        if !is_complete {
+            *paused = Some(PausedScan { scan, hold: hold.unwrap_or_else(|| store.hold()) });
             return Ok(None);
         }
 
+        // Once the watcher has caught up, ask to be notified of the next change.
         self.next_revision = scan.next;
         if scan.next > store.revision() {
             let (watcher, receiver) = oneshot::channel();

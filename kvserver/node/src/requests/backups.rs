@@ -102,8 +102,10 @@ impl Backups {
             .get_mut(&id)
             .filter(|backup| backup.parts_sent == parts_received)
             .ok_or_else(resume_error)?;
-        (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
+        backup.parts_sent += 1;
+        backup.last_request = Instant::now();
 
+        // Encode more of the snapshot's current part, or else start on its next one.
         backup.encode_pieces();
         if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
@@ -111,9 +113,13 @@ impl Backups {
                     backup.pieces = part.into_pieces();
                     backup.encode_pieces();
                 }
-                result => {
+                Ok(None) => {
                     backups.remove(&id);
-                    return result.map(|_| None).map_err(|_| resume_error());
+                    return Ok(None);
+                }
+                Err(_) => {
+                    backups.remove(&id);
+                    return Err(resume_error());
                 }
             }
         }

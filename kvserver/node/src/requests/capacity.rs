@@ -40,8 +40,10 @@ pub(crate) struct Capacity {
     pub(crate) alarm_bytes: Cell<Option<u64>>,
     /// The size of the log at which writes wait for the snapshot in progress.
     pub(crate) max_log_bytes: Cell<Option<u64>>,
-    /// Whether the last log lines reported the disk and the memory as full.
-    reported: [Cell<bool>; 2],
+    /// Whether the last log line about the disk reported it as full.
+    is_disk_reported: Cell<bool>,
+    /// Whether the last log line about the memory reported it as full.
+    is_memory_reported: Cell<bool>,
 }
 
 impl Capacity {
@@ -60,7 +62,8 @@ impl Capacity {
             member_quota: Cell::default(),
             alarm_bytes: Cell::default(),
             max_log_bytes: Cell::default(),
-            reported: Default::default(),
+            is_disk_reported: Cell::new(false),
+            is_memory_reported: Cell::new(false),
         }
     }
 
@@ -114,17 +117,13 @@ impl Capacity {
         self.metrics.data_bytes.set(to_gauge(bytes));
         self.metrics.memory_quota_reached.set(is_full.into());
 
-        let states = [
-            (self.disk_problem(), "the disk is no longer nearly full"),
-            (self.memory_problem(bytes), "the data is below the memory quota again"),
-        ];
-        for ((problem, recovery), reported) in states.into_iter().zip(&self.reported) {
-            match (reported.replace(problem.is_some()), problem) {
-                (false, Some(problem)) => tracing::warn!("{problem}"),
-                (true, None) => tracing::info!("{recovery}, so it does not prevent writes"),
-                _ => {}
-            }
-        }
+        log_change(
+            &self.is_disk_reported,
+            self.disk_problem(),
+            "the disk is no longer nearly full",
+        );
+        let recovery = "the data is below the memory quota again";
+        log_change(&self.is_memory_reported, self.memory_problem(bytes), recovery);
     }
 
     pub(crate) fn disk_problem(&self) -> Option<String> {
@@ -159,6 +158,16 @@ impl Capacity {
             ByteSize(bytes).display().iec(),
             ByteSize(quota).display().iec()
         ))
+    }
+}
+
+/// Logs a problem when it appears, and `recovery` when it has disappeared.
+fn log_change(is_reported: &Cell<bool>, problem: Option<String>, recovery: &str) {
+    let was_reported = is_reported.replace(problem.is_some());
+    match problem {
+        Some(problem) if !was_reported => tracing::warn!("{problem}"),
+        None if was_reported => tracing::info!("{recovery}, so it does not prevent writes"),
+        _ => {}
     }
 }
 

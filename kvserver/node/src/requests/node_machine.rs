@@ -9,7 +9,7 @@ use crate::storage::disk_machine::{DiskMachine, NextSnapshot, migrate};
 use crate::storage::meter::Meter;
 use kv_http::metrics::Kind;
 use kv_store::Revision;
-use kvclient::protocol::KvOutcome;
+use kvclient::protocol::{KvCall, KvOutcome, Op};
 use labrpc::Recorder;
 use labrpc::schema::{Event, KitEvent};
 use raft::core::{Server, Snap};
@@ -82,7 +82,7 @@ impl Machine for NodeMachine {
     fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
         log.machine.meter.metrics.restores.inc();
         if !log.machine.next_snapshot.is_loaded() {
-            // There is no memory for both.
+            // Drop the current store before loading the snapshot, because both do not fit.
             log.machine.store = StoreMachine::default();
         }
         let restored = match log.machine.next_snapshot.take(snap) {
@@ -152,9 +152,10 @@ impl NodeMachine {
         }
     }
 
+    /// Executes an entry on the store, and records it in the metrics and the trace.
     fn execute_entry(
         &mut self,
-        LogEntry { index, term, bytes }: LogEntry<'_>,
+        log_entry: LogEntry<'_>,
         entry: Entry,
         max_result_bytes: usize,
     ) -> EntryResult {
@@ -163,7 +164,7 @@ impl NodeMachine {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
         };
-        let traced_request = match entry.request() {
+        let session_call = match entry.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => {
                 Some((*op, Box::new(call.clone())))
             }
@@ -176,7 +177,7 @@ impl NodeMachine {
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
         let lease_count = self.store.store.lease_count();
         let revision = self.store.store.revision();
-        let answer = self.store.execute_within(term, entry, max_result_bytes);
+        let answer = self.store.execute_within(log_entry.term, entry, max_result_bytes);
         self.publish_gauges();
         self.meter.metrics.etcd.record_leases(
             lease_count,
@@ -185,32 +186,36 @@ impl NodeMachine {
         );
 
         if self.recorder.is_enabled() {
-            let operation_hash = xxh3_64(bytes);
-            if self.traces_requests && traced_request.is_none() {
-                self.trace_write(LogEntry { index, term, bytes }, operation_hash, revision);
-            }
+            self.trace_execution(log_entry, session_call, &answer, revision);
+        }
+        self.meter.record_execution(log_entry.index, kind, started_at);
+        answer
+    }
 
-            // The judge does not model permissions. It can skip a denied request, which has no
-            // effect.
-            let is_denied = self.store.store.auth().enabled
-                && matches!(
-                    answer,
-                    EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {})
-                );
-            let event = match (traced_request, &answer) {
-                (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => Event::Executed {
-                    index,
-                    operation: operation_hash,
-                    op,
-                    call,
-                    outcome: outcome.clone(),
-                },
-                _ => Event::StoreExecuted { index, operation: operation_hash },
-            };
-            self.recorder.record(event, None, None);
+    /// Records an entry that was executed after the revision `before`. `session_call` is its
+    /// operation if it comes from a client with a session.
+    fn trace_execution(
+        &self,
+        entry: LogEntry<'_>,
+        session_call: Option<(Op, Box<KvCall>)>,
+        answer: &EntryResult,
+        before: Revision,
+    ) {
+        let index = entry.index;
+        let operation = xxh3_64(entry.bytes);
+        if self.traces_requests && session_call.is_none() {
+            self.trace_write(entry, operation, before);
         }
 
-        self.meter.record_execution(index, kind, started_at);
-        answer
+        // The judge does not model permissions. It can skip a denied request, which has no effect.
+        let is_denied = self.store.store.auth().enabled
+            && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
+        let event = match (session_call, answer) {
+            (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
+                Event::Executed { index, operation, op, call, outcome: outcome.clone() }
+            }
+            _ => Event::StoreExecuted { index, operation },
+        };
+        self.recorder.record(event, None, None);
     }
 }

@@ -43,7 +43,8 @@ impl Router {
         if command.needs() > Command::KINDS_IN_FIRST_VERSION {
             Box::pin(self.check_supported(&command)).await?;
         }
-        let (store, is_compaction) = (self.store()?, matches!(command, Command::Compact(_)));
+        let store = self.store()?;
+        let is_compaction = matches!(command, Command::Compact(_));
         let result = store.command(caller, command).await;
         if is_compaction {
             Box::pin(self.free_memory_if_full(store)).await;
@@ -81,6 +82,7 @@ impl Router {
         Ok(self.caught_up_store().await?.with_store(Store::revision) + 1)
     }
 
+    /// Returns the next events for these keys, or none once the timeout has passed.
     pub(crate) async fn events_as(
         &self,
         caller: Caller,
@@ -94,14 +96,17 @@ impl Router {
         let metrics = &self.engine.meter.metrics.etcd;
         let _watching = Counted::new(&metrics.watchers, 1);
         let deadline = Instant::now() + Duration::from_millis(timeout_ms).min(MAX_WATCH_TIME);
-        // The deadline does not interrupt a batch, or a huge revision might never be delivered.
+
+        // Read until there are events. The deadline does not interrupt a batch, or a huge revision
+        // might never be delivered.
         let mut events = watcher.read(&store.replica).await;
-        while events.as_ref().is_ok_and(Vec::is_empty)
-            && Instant::now() < deadline
-            && timeout_at(deadline, watcher.changed()).await.is_ok()
-        {
+        while events.as_ref().is_ok_and(Vec::is_empty) && Instant::now() < deadline {
+            if timeout_at(deadline, watcher.changed()).await.is_err() {
+                break;
+            }
             events = watcher.read(&store.replica).await;
         }
+
         metrics.events.inc_by(events.as_ref().map_or(0, Vec::len) as u64);
         let events = match events {
             Ok(events) => omit_previous_if_too_large(events),

@@ -39,8 +39,8 @@ pub(crate) struct ClientIds {
     next_client_position: Cell<u32>,
     /// The position of the next ID in `server`. Starts at a random value.
     next_id_position: Cell<u32>,
-    /// This server's idle IDs, each with its last operation number.
-    idle_ids: RefCell<Vec<(u32, u64)>>,
+    /// This server's idle IDs.
+    idle_ids: RefCell<Vec<ClientIdLease>>,
     /// IDs returned by clients, each with its last operation number.
     returned_ids: RefCell<BTreeMap<u32, u64>>,
 }
@@ -86,10 +86,18 @@ impl ClientIds {
         }
     }
 
-    fn take_local_id(&self) -> (u32, u64) {
-        let idle_id = self.idle_ids.borrow_mut().pop();
-        idle_id
-            .unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
+    /// Returns an ID for an operation of this server: an idle one, or else a new one.
+    fn take_local_id(&self) -> ClientIdLease {
+        if let Some(idle) = self.idle_ids.borrow_mut().pop() {
+            return idle;
+        }
+        let client_id = next_id(&self.server, &self.next_id_position);
+        ClientIdLease { client_id, last_op: initial_op_number() }
+    }
+
+    /// Makes one of this server's IDs available for another operation.
+    fn release_local_id(&self, client_id: u32, last_op: u64) {
+        self.idle_ids.borrow_mut().push(ClientIdLease { client_id, last_op });
     }
 }
 
@@ -122,19 +130,21 @@ pub(crate) async fn operate(
     };
 
     let is_write = !call.is_get();
-    let (client_id, last) = client_ids.take_local_id();
-    let op = Op { client_id, op_id: last + 1 };
+    let ClientIdLease { client_id, last_op } = client_ids.take_local_id();
+    let op = Op { client_id, op_id: last_op + 1 };
     let request = Request { op, call };
     if let Err(error) = request.check_size() {
-        client_ids.idle_ids.borrow_mut().push((client_id, last));
+        client_ids.release_local_id(client_id, last_op);
         return Err(NodeError::TooLarge(error.to_string()));
     }
 
-    let executed = is_write.then(|| lab.executed(op));
+    // Execute the operation. If its outcome is unknown, it may still be in progress, so its ID is
+    // not reused.
+    let executed = if is_write { Some(lab.executed(op)) } else { None };
     let applied_before = engine.applied_index();
     let result = Box::pin(request_with_retries(engine, host, &request)).await;
     if result != Err(NodeError::Unknown) {
-        client_ids.idle_ids.borrow_mut().push((client_id, op.op_id));
+        client_ids.release_local_id(client_id, op.op_id);
     }
 
     let outcome = result?;
@@ -144,8 +154,8 @@ pub(crate) async fn operate(
 
     let index = match executed {
         Some(executed) => {
-            // This ensures that a subsequent read from this server sees the write. It usually takes
-            // only one round trip.
+            // Wait until this server has applied the write too, so that a later read from it sees
+            // the write. That usually takes only one round trip.
             let _ = timeout(LOCAL_EXECUTION_TIMEOUT, executed).await;
             engine.applied_index()
         }
@@ -238,17 +248,23 @@ mod tests {
         let first_ids = new_client_ids();
         let local_id = first_ids.take_local_id();
         let first = first_ids.lease();
-        assert_eq!(put(&mut machine, local_id.0, local_id.1, "1").as_deref(), Some("1"));
+        assert_eq!(
+            put(&mut machine, local_id.client_id, local_id.last_op, "1").as_deref(),
+            Some("1")
+        );
         assert_eq!(put(&mut machine, first.client_id, first.last_op, "2").as_deref(), Some("2"));
         let second_ids = new_client_ids();
         let reused_id = second_ids.take_local_id();
         let second = second_ids.lease();
         assert_eq!(
-            (reused_id.0, second.client_id),
-            (local_id.0, first.client_id),
+            (reused_id.client_id, second.client_id),
+            (local_id.client_id, first.client_id),
             "the random position differs, so this test proves nothing"
         );
-        assert_eq!(put(&mut machine, reused_id.0, reused_id.1, "3").as_deref(), Some("3"));
+        assert_eq!(
+            put(&mut machine, reused_id.client_id, reused_id.last_op, "3").as_deref(),
+            Some("3")
+        );
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "4").as_deref(), Some("4"));
     }
 
@@ -269,7 +285,7 @@ mod tests {
         assert_eq!(put(&mut machine, first.client_id, future_op, "1").as_deref(), Some("2"));
         // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs
         // whose operation numbers are exhausted.
-        let foreign_ids = [ids.take_local_id().0, *client_ids(4)[0].start()]
+        let foreign_ids = [ids.take_local_id().client_id, *client_ids(4)[0].start()]
             .map(|client_id| ClientIdLease { client_id, last_op: 1 });
         let last = ClientIdLease { last_op: u64::MAX, ..second };
         for lease in foreign_ids.into_iter().chain([last]) {

@@ -25,24 +25,31 @@ impl Router {
         quotas.min()
     }
 
-    /// Waits a moment. Then, on the leader, checks whether a follower is full anyway: its version
-    /// may report no quota, or a backup may keep it from freeing memory.
+    /// Waits for one interval. Then, on the leader, asks whether a follower is full although the
+    /// data is below the known quotas: its version may report no quota, or a backup may keep it
+    /// from freeing memory.
     async fn follow_alarms(&self) {
         let Router { engine, peers, .. } = self;
         let commit_index = engine.raft().state().commit_index;
         tokio::time::sleep(INTERVAL).await;
 
         let bytes = engine.total_bytes();
-        let is_asking = engine.raft().get_state().1 && bytes > 0;
-        let alarms = if is_asking { peers.alarms(&[Check::MEMORY]).await } else { Vec::new() };
+        let (_, is_leader) = engine.raft().get_state();
+        let alarms =
+            if is_leader && bytes > 0 { peers.alarms(&[Check::MEMORY]).await } else { Vec::new() };
 
-        // A lagging server may still have data that has been deleted.
+        // Ignore the alarm of a lagging server, which may still have data that has been deleted.
         let progress = engine.raft().heard();
         let is_current =
             |server| progress.get(server).is_some_and(|peer| peer.matched >= commit_index);
-        // Remembering a size lets writes resume as soon as the data shrinks.
+        let has_alarm = alarms.iter().any(is_current);
+
+        // Remember the size at which the alarm began, so that writes resume once the data shrinks.
         let alarm_bytes = &engine.capacity.alarm_bytes;
-        let size = alarm_bytes.get().unwrap_or(bytes.max(engine.total_bytes()));
-        alarm_bytes.set(alarms.iter().any(is_current).then_some(size));
+        if !has_alarm {
+            alarm_bytes.set(None);
+        } else if alarm_bytes.get().is_none() {
+            alarm_bytes.set(Some(bytes.max(engine.total_bytes())));
+        }
     }
 }

@@ -5,9 +5,10 @@ use crate::replication::TracedRequest;
 use crate::requests::engine::Backend;
 use crate::requests::router::{CONFIRMATION_TIMEOUT, Router};
 use crate::storage::data_view::DataView;
+use crate::storage::disk_copy::DiskState;
 use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::protocol::{Consistency, NodeError, ReadInfo};
-use raft::core::{Index, Server};
+use raft::core::Server;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -79,10 +80,8 @@ impl Router {
 
         let Router { host, engine, .. } = self;
         if let Some(disk_state) = self.disk_fallback(consistency).await? {
-            return Ok(read_local(
-                disk_state.0.view(),
-                ReadInfo { consistency, index: disk_state.1, age_ms: None },
-            ));
+            let read_info = ReadInfo { consistency, index: disk_state.applied, age_ms: None };
+            return Ok(read_local(disk_state.machine.view(), read_info));
         }
 
         let deadline = host.now() + CONFIRMATION_TIMEOUT;
@@ -123,13 +122,15 @@ impl Router {
     pub(crate) async fn disk_fallback(
         &self,
         consistency: Consistency,
-    ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
+    ) -> Result<Option<Rc<DiskState>>, NodeError> {
         let Router { host, engine, disk_copy, .. } = self;
         let raft = engine.raft();
         let is_behind_disk = || raft.state().commit_index < engine.wal.committed_at_open();
         if consistency != Consistency::Stale {
             return Ok(None);
         }
+
+        // Just after the start, wait for a leader. With one, the state in memory will do.
         while is_behind_disk() && host.now() < self.started_at + JOIN_TIMEOUT {
             Box::pin(sleep(RETRY_DELAY)).await;
         }
@@ -151,16 +152,16 @@ impl Router {
             Err(error) => return Err(NodeError::Invalid(format!("cannot read the disk: {error}"))),
         };
 
-        // The caller was authorized by the users in memory, so that is all it may see if the disk
-        // has others.
-        let has_other_users = match (&disk_state.0, &engine.backend) {
+        // Do not use the disk if its users or roles differ from those in memory, by which the
+        // caller was authorized.
+        let has_other_users = match (&disk_state.machine, &engine.backend) {
             (DiskMachine::Store(log), Backend::Store(store)) => {
                 let disk_version = log.machine.store.auth().version();
                 store.with_store(|store| store.auth().version()) != disk_version
             }
             _ => false,
         };
-        Ok((!has_other_users).then_some(disk_state))
+        if has_other_users { Ok(None) } else { Ok(Some(disk_state)) }
     }
 
     /// Waits until a read with this consistency level is possible, and returns where to serve it.
@@ -199,16 +200,12 @@ impl Router {
                 Ok(local_target(Some(self.leader_staleness_ms())))
             }
             Some(_) => {
-                match timeout(CONFIRMATION_TIMEOUT, Box::pin(engine.confirm_leadership()))
-                    .await
-                    .ok()
-                {
-                    Some(true) => {
-                        self.confirmed_term.set(raft.state().term);
-                        Ok(local_target(Some(0)))
-                    }
-                    _ => Err(NodeError::NoLeader),
+                let confirmation = Box::pin(engine.confirm_leadership());
+                if timeout(CONFIRMATION_TIMEOUT, confirmation).await != Ok(true) {
+                    return Err(NodeError::NoLeader);
                 }
+                self.confirmed_term.set(raft.state().term);
+                Ok(local_target(Some(0)))
             }
             None => Err(NodeError::NoLeader),
         }

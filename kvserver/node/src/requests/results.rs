@@ -42,7 +42,8 @@ impl StoreServer {
         copy: Option<&Store>,
     ) -> StoreResult<Answer> {
         let mut scan = self.with_store(|store| Scan::new(copy.unwrap_or(store), operation));
-        let (mut hold, mut permit) = (None, None);
+        let mut hold = None;
+        let mut permit = None;
         loop {
             let budget = if hold.is_some() { STEP } else { FIRST_STEP };
             let step = self.with_store(|store| scan.step(copy.unwrap_or(store), budget));
@@ -51,6 +52,7 @@ impl StoreServer {
                 return Ok(answer);
             }
 
+            // Keep the store from freeing the scan's revision, and let other tasks run.
             let take_hold = || self.replica.with_log(|log| log.machine.store.store.hold());
             let hold = hold.get_or_insert_with(take_hold);
             self.replica.pacer.collect(scan.pair_count() >= LARGE_RESULT, &mut permit).await;

@@ -39,7 +39,12 @@ impl Timeline {
             self.0.push_back((now, revision));
         }
         let expired_count = self.0.iter().take_while(|(time, _)| now - *time >= max_age).count();
-        self.0.drain(..expired_count.checked_sub(1)?);
+        if expired_count == 0 {
+            return None;
+        }
+
+        // Keep only the latest of the expired samples.
+        self.0.drain(..expired_count - 1);
         self.0.front().map(|(_, revision)| *revision)
     }
 }
@@ -51,14 +56,20 @@ impl Router {
         loop {
             let _ = tokio::time::timeout(INTERVAL, self.engine.meter.compaction.notified()).await;
             let Ok(StoreServer { replica, .. }) = self.store() else { continue };
+
+            // If the store is full, abandon idle backups that hold on to compacted revisions.
             if self.engine.capacity.is_reached(self.engine.total_bytes()) {
                 self.backups
                     .release_compacted(replica.with_log(|log| log.machine.store.store.compacted()));
             }
+
+            // Drop a store that a snapshot has replaced, on another thread.
             if let Some(store) = replica.with_log(|log| log.machine.store.replaced_store.take()) {
                 // Fails only during shutdown.
                 let _ = run_blocking(move || drop(store)).await;
             }
+
+            // Wake the watchers and free the revisions in steps, while any are left.
             while replica.with_log(|log| log.machine.store.rechecks.wake(FIRST_STEP)) {
                 replica.pacer.turn().await;
             }
@@ -112,8 +123,8 @@ impl Router {
                 age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
             });
 
-            if let Some(revision) =
-                cutoff.filter(|_| server.replica.raft().state().role == Role::Leader)
+            if let Some(revision) = cutoff
+                && server.replica.raft().state().role == Role::Leader
             {
                 // If this fails, the next round tries again.
                 let _ = server.command(&Caller::Server, Command::Compact(revision)).await;

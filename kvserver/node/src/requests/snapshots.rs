@@ -80,7 +80,7 @@ impl Snapshotter {
         let mut trimmed_at_bytes = 0;
 
         loop {
-            // Cannot fail, because this task also holds a sender.
+            // Wait for the next check or for a request.
             let _ = tokio::time::timeout(
                 CHECK_INTERVAL,
                 requests.wait_for(|is_requested| *is_requested),
@@ -88,17 +88,10 @@ impl Snapshotter {
             .await;
 
             wal.committed(engine.raft().state().commit_index);
-            if self.engine.meter.is_leader.get() {
-                let progress = engine.raft().heard().into_iter();
-                for (peer, progress) in
-                    progress.filter(|(_, progress)| !progress.round_trip.is_zero())
-                {
-                    self.engine.meter.metrics.record_round_trip(peer, progress.round_trip);
-                }
-            }
+            self.record_round_trips();
 
-            // When the disk is nearly full, the space used by deleted data is not freed until the
-            // next snapshot.
+            // A snapshot is urgent if it was requested, or if the disk is nearly full: only a
+            // snapshot frees the space of deleted data.
             let is_low = wal.space().low
                 && engine.raft().state().commit_index > engine.raft().snapshot_index();
             let should_reclaim = is_low && last_reclaim.elapsed() > MIN_RECLAIM_INTERVAL;
@@ -108,23 +101,30 @@ impl Snapshotter {
             let is_urgent = *requested.borrow() || should_reclaim;
 
             let unneeded = self.last_unneeded_entry(&mut trimmed_at_bytes);
-            if let Some(descriptor) = pending_snapshot.take_if(|Descriptor { index, .. }| {
-                is_urgent || wal.is_space_short() || *index <= unneeded || self.can_compact(*index)
-            }) {
+            if let Some(descriptor) = &pending_snapshot
+                && (is_urgent
+                    || wal.is_space_short()
+                    || descriptor.index <= unneeded
+                    || self.can_compact(descriptor.index))
+            {
+                // Pass the snapshot that was written earlier to Raft, which compacts its log.
                 Raft::snapshot(engine.raft(), descriptor.index, descriptor.encode());
                 requested.send_replace(false);
+                pending_snapshot = None;
             } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
+                // Write a snapshot. It stays pending while followers may need the earlier entries.
                 self.trim(unneeded);
-                let max_log_bytes = &engine.capacity.max_log_bytes;
-                max_log_bytes.set(Some(wal.live_bytes() + self.max_backlog_bytes()));
-                let snapshot = self.take().await;
-                max_log_bytes.set(None);
-                match snapshot {
-                    Ok(None) => drop(requested.send_replace(false)),
-                    Ok(Some(descriptor)) if is_urgent && self.is_stuck(descriptor.index).await => {
-                        self.restart_from(descriptor).await
+                match self.take_with_log_limit().await {
+                    Ok(None) => {
+                        requested.send_replace(false);
                     }
-                    Ok(descriptor) => (pending_snapshot, last_error) = (descriptor, String::new()),
+                    Ok(Some(descriptor)) => {
+                        if is_urgent && self.is_stuck(descriptor.index).await {
+                            return self.restart_from(descriptor).await;
+                        }
+                        pending_snapshot = Some(descriptor);
+                        last_error.clear();
+                    }
                     Err(error) => {
                         let error = error.to_string();
                         if last_error != error {
@@ -140,6 +140,28 @@ impl Snapshotter {
         }
     }
 
+    /// On the leader, records the round-trip time to each follower in the metrics.
+    fn record_round_trips(&self) {
+        let meter = &self.engine.meter;
+        if !meter.is_leader.get() {
+            return;
+        }
+        for (peer, progress) in self.engine.raft().heard() {
+            if !progress.round_trip.is_zero() {
+                meter.metrics.record_round_trip(peer, progress.round_trip);
+            }
+        }
+    }
+
+    /// Writes a snapshot file, and makes writes wait if the log grows too much meanwhile.
+    async fn take_with_log_limit(&self) -> io::Result<Option<Descriptor>> {
+        let max_log_bytes = &self.engine.capacity.max_log_bytes;
+        max_log_bytes.set(Some(self.engine.wal.live_bytes() + self.max_backlog_bytes()));
+        let snapshot = self.take().await;
+        max_log_bytes.set(None);
+        snapshot
+    }
+
     /// Returns how much the log may grow in memory while a snapshot is written or transferred.
     fn max_backlog_bytes(&self) -> u64 {
         let min_bytes = self.engine.capacity.queue_bytes.min(MIN_BACKLOG_BYTES);
@@ -149,17 +171,21 @@ impl Snapshotter {
     /// Returns the last entry that need not stay in memory, or 0 if the size of the log is still
     /// close to `trimmed_at_bytes`.
     fn last_unneeded_entry(&self, trimmed_at_bytes: &mut u64) -> Index {
-        let (wal, raft) = (&self.engine.wal, self.engine.raft());
+        let wal = &self.engine.wal;
+        let raft = self.engine.raft();
         let trailing_bytes = self.settings.trailing_bytes();
         if wal.live_bytes().abs_diff(*trimmed_at_bytes) <= trailing_bytes / 4 {
             return 0;
         }
 
-        // Raft accepts a real snapshot only at a later index.
+        // Keep the last applied entry, because Raft accepts a real snapshot only at a later index.
         let applied = self.engine.applied_index().saturating_sub(1);
         let unneeded = wal.tail_start(trailing_bytes).min(applied);
+
+        // A leader also keeps what its slowest responding follower needs, up to the backlog limit.
+        let (_, is_leader) = raft.get_state();
         let is_waiting =
-            |peer: &PeerInfo| raft.get_state().1 && self.host.now() < peer.at + FOLLOWER_TIMEOUT;
+            |peer: &PeerInfo| is_leader && self.host.now() < peer.at + FOLLOWER_TIMEOUT;
         match raft.heard().into_values().filter(is_waiting).map(|peer| peer.matched).min() {
             Some(matched) if matched < unneeded => {
                 matched.max(wal.tail_start(self.max_backlog_bytes())).min(unneeded)
@@ -254,18 +280,20 @@ impl Snapshotter {
         // A leader's internal entries change nothing. If the log ends with one, the snapshot covers
         // it, too.
         let is_all_committed = state.commit_index == state.last_index;
-        let position = if is_all_committed { (state.last_index, state.last_term) } else { applied };
+        let (index, term) =
+            if is_all_committed { (state.last_index, state.last_term) } else { applied };
         let snapshot_index = raft.snapshot_index();
-        if position.0 <= snapshot_index {
+        if index <= snapshot_index {
             return Ok(None);
         }
 
+        // Collect each part on this thread, and write it on another.
         let snapshots = self.engine.wal.snapshots();
         let mut file = run_blocking(move || snapshots.begin()).await??;
         while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.store))? {
             file = run_blocking(move || part.write(&mut file).map(|()| file)).await??;
         }
-        let descriptor = run_blocking(move || file.finish(position.0, position.1)).await??;
+        let descriptor = run_blocking(move || file.finish(index, term)).await??;
 
         self.engine.meter.metrics.record_snapshot(started_at.elapsed());
         let Descriptor { index, length, .. } = descriptor;
@@ -280,7 +308,11 @@ impl Snapshotter {
         {
             return self.take_store_snapshot(store).await;
         }
+        self.take_lab_snapshot().await
+    }
 
+    /// Rebuilds the machine from the data on disk on another thread, and writes it to a file.
+    async fn take_lab_snapshot(&self) -> io::Result<Option<Descriptor>> {
         let started_at = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
         let commit_index = self.engine.raft().state().commit_index;
@@ -314,20 +346,19 @@ impl Snapshotter {
             Ok(Some((descriptor, digest)))
         });
 
-        let snapshot = write.await??;
-        Ok(snapshot.map(|(descriptor, digest)| {
-            let Descriptor { index, length, .. } = descriptor;
-            recorder.record(Event::StateSaved { index, digest }, None, None);
-            self.engine.meter.metrics.record_snapshot(started_at.elapsed());
-            tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
-            descriptor
-        }))
+        let Some((descriptor, digest)) = write.await?? else { return Ok(None) };
+        let Descriptor { index, length, .. } = descriptor;
+        recorder.record(Event::StateSaved { index, digest }, None, None);
+        self.engine.meter.metrics.record_snapshot(started_at.elapsed());
+        tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
+        Ok(Some(descriptor))
     }
 }
 
 /// Whether a snapshot exists only in its leader's process, without a file.
 pub(crate) fn has_no_file(data: &[u8]) -> bool {
-    split_snapshot(data).1.is_empty()
+    let (_, descriptor) = split_snapshot(data);
+    descriptor.is_empty()
 }
 
 /// Intercepts Raft requests from other servers, so that a snapshot's file is on this server before
@@ -374,9 +405,10 @@ impl RaftInterceptor {
 
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
     fn fetch(&self, leader: Server, data: &[u8]) {
-        if self.is_fetching.replace(true) {
+        if self.is_fetching.get() {
             return;
         }
+        self.is_fetching.set(true);
         let interceptor = self.clone();
         let data = data.to_vec();
         self.host.spawn(Box::pin(async move {
@@ -394,6 +426,7 @@ impl RaftInterceptor {
             &peers.get(leader).map_err(|_| io::Error::other("it is not a member"))?.internal;
         let rpc_error = |error| io::Error::other(kv_cluster::describe_rpc_error(&error));
         if has_no_file(data) {
+            // Ask the leader to write one. It then sends that snapshot instead.
             return leader_client.make(context()).await.map_err(rpc_error);
         }
 

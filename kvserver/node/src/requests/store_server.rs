@@ -102,7 +102,10 @@ fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
 }
 
 /// A waiting request's share of a counter. Dropping it frees the share.
-pub(crate) struct RequestSlot(Rc<Cell<usize>>, usize);
+pub(crate) struct RequestSlot {
+    counter: Rc<Cell<usize>>,
+    share: usize,
+}
 
 impl RequestSlot {
     /// Returns `None` if the counter has reached its limit.
@@ -111,17 +114,24 @@ impl RequestSlot {
         share: usize,
         limit: usize,
     ) -> Option<RequestSlot> {
-        (counter.get() < limit).then(|| {
-            counter.set(counter.get() + share);
-            RequestSlot(counter.clone(), share)
-        })
+        if counter.get() >= limit {
+            return None;
+        }
+        counter.set(counter.get() + share);
+        Some(RequestSlot { counter: counter.clone(), share })
     }
 }
 
 impl Drop for RequestSlot {
     fn drop(&mut self) {
-        self.0.set(self.0.get() - self.1);
+        self.counter.set(self.counter.get() - self.share);
     }
+}
+
+/// What the trace needs to know about a request when it is answered.
+struct Arrival {
+    op: Op,
+    is_get: bool,
 }
 
 impl StoreServer {
@@ -181,8 +191,10 @@ impl StoreServer {
     }
 
     fn reserve_slot(&self) -> Option<RequestSlot> {
+        if self.is_stopping.get() {
+            return None;
+        }
         RequestSlot::reserve(&self.pending_count, 1, MAX_PENDING_REQUESTS)
-            .filter(|_| !self.is_stopping.get())
     }
 
     fn reserve_bytes(&self, entry: &[u8]) -> Option<RequestSlot> {
@@ -240,9 +252,8 @@ impl StoreServer {
         }
     }
 
-    /// Records the arrival of a request from a client or from another server. Returns its
-    /// operation, and whether it is a get.
-    fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
+    /// Records the arrival of a request from a client or from another server.
+    fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> Arrival {
         let op = request.op;
         let is_get = request.call.is_get();
         self.record(match (is_get, forwarded_by) {
@@ -251,7 +262,7 @@ impl StoreServer {
             (true, Some(from)) => Event::GetFwdRecvd { op, from },
             (false, Some(from)) => Event::PutFwdRecvd { op, from },
         });
-        (op, is_get)
+        Arrival { op, is_get }
     }
 
     /// Refuses a request without processing it.
@@ -261,27 +272,27 @@ impl StoreServer {
         forwarded_by: Option<Server>,
         reason: Refusal,
     ) -> Response {
-        let (op, is_get) = self.record_arrival(request, forwarded_by);
-        self.record_response(op, is_get, not_applied(reason))
+        let arrival = self.record_arrival(request, forwarded_by);
+        self.record_response(arrival, not_applied(reason))
     }
 
     /// Records the response to a request that its caller is not allowed to make.
     pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
-        let (op, is_get) = self.record_arrival(request, None);
-        self.record_response(op, is_get, response)
+        let arrival = self.record_arrival(request, None);
+        self.record_response(arrival, response)
     }
 
     /// Handles a client request, which the client may already have sent to another server.
     pub(crate) async fn request(&self, caller: &Caller, request: Request) -> Response {
-        let (op, is_get) = self.record_arrival(&request, None);
+        let arrival = self.record_arrival(&request, None);
         let response = self.serve(caller, request).await;
-        self.record_response(op, is_get, response)
+        self.record_response(arrival, response)
     }
 
     /// Handles a get that another server forwarded to this one as the leader.
     pub(crate) async fn forward(&self, from: Server, request: Request) -> Response {
-        let (op, is_get) = self.record_arrival(&request, Some(from));
-        let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
+        let arrival = self.record_arrival(&request, Some(from));
+        let response = if arrival.is_get && self.replica.raft().state().leader_id == Some(self.me) {
             // The caller is unknown here. If that matters, the other server serves the get itself.
             let deadline = self.host.now() + LEADER_TIMEOUT;
             match self.read_as_leader(&Caller::Anonymous, request.call.key(), deadline).await {
@@ -291,11 +302,11 @@ impl StoreServer {
         } else {
             not_applied(Refusal::NotCoordinator)
         };
-        self.record_response(op, is_get, response)
+        self.record_response(arrival, response)
     }
 
     /// Records a response.
-    fn record_response(&self, op: Op, is_get: bool, response: Response) -> Response {
+    fn record_response(&self, Arrival { op, is_get }: Arrival, response: Response) -> Response {
         let outcome = match &response {
             Response::Done(outcome) => outcome.clone(),
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
@@ -343,7 +354,7 @@ impl StoreServer {
                             return Response::Done(outcome);
                         }
                         // A forwarded get does not name its caller, so the leader has only
-                        // confirmed its leadership.
+                        // confirmed its leadership. Read the key here with the caller's rights.
                         Either::Left((Some(_), _))
                             if self.with_store(|store| store.auth().enabled) =>
                         {
@@ -358,6 +369,7 @@ impl StoreServer {
                 None => {}
             }
 
+            // Try again when Raft's state changes, or after a moment.
             if self.host.now() >= deadline {
                 return not_applied(Refusal::NoQuorum);
             }
@@ -407,6 +419,8 @@ impl StoreServer {
         }
 
         let _slot = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
+
+        // A read needs no log entry. A write with large results first waits for memory.
         let operation = match &command {
             Command::Do(operation) if operation.only_reads() => {
                 return Box::pin(self.read_only(caller, operation)).await;

@@ -57,9 +57,14 @@ const MEMBERS_FILE: &str = "members";
 /// The file that stores the internal name of a recovered cluster.
 pub(crate) const NAME_FILE: &str = "recovered";
 
-/// Returns the initial members stored in a data directory, and the cluster's service; `None` if the
-/// directory does not belong to a cluster yet.
-pub(crate) fn read_cluster(dir: &DataDir) -> io::Result<Option<(Vec<Server>, Service)>> {
+/// What the file `members` says about a cluster.
+pub(crate) struct StoredCluster {
+    pub(crate) initial_members: Vec<Server>,
+    pub(crate) service: Service,
+}
+
+/// Returns the cluster of a data directory; `None` if it does not belong to one yet.
+pub(crate) fn read_cluster(dir: &DataDir) -> io::Result<Option<StoredCluster>> {
     read_marked_cluster(dir, None)
 }
 
@@ -68,7 +73,7 @@ pub(crate) fn read_cluster(dir: &DataDir) -> io::Result<Option<(Vec<Server>, Ser
 /// a log entry before the snapshot, which could hide the loss of a damaged snapshot.
 pub(crate) fn require_snapshot(dir: &DataDir, me: Server) -> io::Result<()> {
     match read_cluster(dir)? {
-        Some((initial_members, _)) if initial_members == [me] && dir.exists(NAME_FILE) => {
+        Some(cluster) if cluster.initial_members == [me] && dir.exists(NAME_FILE) => {
             Err(io::Error::other(
                 "the snapshot containing the restored data is corrupt or missing. Restore the \
                  backup again into an empty data directory",
@@ -82,20 +87,25 @@ pub(crate) fn require_snapshot(dir: &DataDir, me: Server) -> io::Result<()> {
 pub(crate) fn read_marked_cluster(
     dir: &DataDir,
     in_progress: Option<Marker>,
-) -> io::Result<Option<(Vec<Server>, Service)>> {
-    let mut markers = [Marker::Restoring, Marker::Recovering]
-        .into_iter()
-        .filter(|marker| Some(*marker) != in_progress);
-    if let Some(marker) = markers.find(|marker| marker.is_set(dir)) {
-        return Err(io::Error::other(marker.hint()));
+) -> io::Result<Option<StoredCluster>> {
+    for marker in [Marker::Restoring, Marker::Recovering] {
+        if Some(marker) != in_progress && marker.is_set(dir) {
+            return Err(io::Error::other(marker.hint()));
+        }
     }
 
     let Some(text) = dir.read(MEMBERS_FILE)? else { return Ok(None) };
-    let bad_line = || dir.invalid_line_error(MEMBERS_FILE, &text);
-    let (names, service) = text.trim_end().split_once('\n').unwrap_or((&text, "lab"));
-    let service = service.split_whitespace().next().unwrap_or_default();
-    let names = names.split(',').map(|name| name.trim().parse().map_err(|_| bad_line()));
-    Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad_line())?)))
+    parse_cluster(&text).map(Some).ok_or_else(|| dir.invalid_line_error(MEMBERS_FILE, &text))
+}
+
+/// Parses a line with the members, and an optional one whose first word is the service.
+fn parse_cluster(text: &str) -> Option<StoredCluster> {
+    let (names, service_line) = text.trim_end().split_once('\n').unwrap_or((text, "lab"));
+    let members = names.split(',').map(|name| name.trim().parse().ok());
+    Some(StoredCluster {
+        initial_members: members.collect::<Option<_>>()?,
+        service: service_line.split_whitespace().next()?.parse().ok()?,
+    })
 }
 
 /// Stores a cluster's initial members, its service, and its internal name if that differs from the
@@ -124,7 +134,7 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
-    [
+    let names = [
         "places",
         "disks",
         "origin",
@@ -133,9 +143,8 @@ pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
         OUTDATED_FILE,
         JOINING_FILE,
         FIRST_DISK_FILE,
-    ]
-    .into_iter()
-    .try_for_each(|name| dir.remove(name))
+    ];
+    names.into_iter().try_for_each(|name| dir.remove(name))
 }
 
 /// Formats a list of servers for messages.

@@ -104,21 +104,29 @@ pub(crate) fn pairs_at(
     revision: Revision,
     read_info: ReadInfo,
 ) -> Result<Pairs, CommandError> {
-    let mut rest = store.scan_at(&keys_after(prefix, after), revision)?.peekable();
+    let mut rest = store.scan_at(&keys_after(prefix, after), revision)?;
     let mut bytes = 0;
     let mut pairs = Vec::new();
-    while let Some(pair) = rest.next_if(|_| bytes < MAX_PAGE_BYTES) {
+    while bytes < MAX_PAGE_BYTES
+        && let Some(pair) = rest.next()
+    {
         bytes += size_of::<Pair>() + pair.key.len() + pair.value.len();
         pairs.push(pair);
     }
-    Ok(Pairs { pairs, more: rest.peek().is_some(), revision, how: read_info })
+    Ok(Pairs {
+        pairs,
+        more: bytes >= MAX_PAGE_BYTES && rest.next().is_some(),
+        revision,
+        how: read_info,
+    })
 }
 
 /// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one
 /// page. Also returns whether there are more.
 fn take_page(
     machine: &dyn DataView,
-    (prefix, after): (&[u8], Option<&[u8]>),
+    prefix: &[u8],
+    after: Option<&[u8]>,
     limit: u32,
     is_visible: impl Fn(&Pair) -> bool,
 ) -> (Vec<Pair>, bool) {
@@ -129,12 +137,13 @@ fn take_page(
         if !is_visible(&pair) {
             return true;
         }
-        more = pairs.len() >= limit.min(MAX_PAGE_PAIRS) as usize || bytes >= MAX_PAGE_BYTES;
-        if !more {
-            bytes += pair.key.len() + pair.value.len();
-            pairs.push(pair);
+        if pairs.len() >= limit.min(MAX_PAGE_PAIRS) as usize || bytes >= MAX_PAGE_BYTES {
+            more = true;
+            return false;
         }
-        !more
+        bytes += pair.key.len() + pair.value.len();
+        pairs.push(pair);
+        true
     });
     (pairs, more)
 }
@@ -147,7 +156,7 @@ pub(crate) fn pairs(
     limit: u32,
     read_info: ReadInfo,
 ) -> Pairs {
-    let (pairs, more) = take_page(machine, (prefix, after), limit, |_| true);
+    let (pairs, more) = take_page(machine, prefix, after, limit, |_| true);
     Pairs { pairs, more, revision: machine.revision(), how: read_info }
 }
 
@@ -161,8 +170,8 @@ pub(crate) fn page(
     limit: u32,
     read_info: ReadInfo,
 ) -> Page {
-    let range = (prefix.as_bytes(), after.map(str::as_bytes));
-    let (pairs, more) = take_page(machine, range, limit, |pair| {
+    let after = after.map(str::as_bytes);
+    let (pairs, more) = take_page(machine, prefix.as_bytes(), after, limit, |pair| {
         pair.text().is_some_and(|(_, value)| !value.is_empty())
     });
     let texts = pairs.iter().filter_map(Pair::text);

@@ -14,7 +14,14 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-type LoadResult = Result<Rc<(DiskMachine, Index)>, Rc<io::Error>>;
+/// The committed state on disk.
+pub(crate) struct DiskState {
+    pub(crate) machine: DiskMachine,
+    /// The index of the last entry that the machine contains.
+    pub(crate) applied: Index,
+}
+
+type LoadResult = Result<Rc<DiskState>, Rc<io::Error>>;
 
 /// The state machine loaded from disk. All reads share one copy, even while it is being loaded.
 #[derive(Default)]
@@ -30,13 +37,19 @@ impl DiskCopy {
             async { Ok(Rc::new(copy.await??)) }.boxed_local().shared()
         };
         let loading = self.0.borrow_mut().get_or_insert_with(start).clone();
-        loading.await.inspect_err(|_| drop(self.0.take()))
+        let result = loading.await;
+        if result.is_err() {
+            // Let the next call try again.
+            self.0.take();
+        }
+        result
     }
 
     /// Drops the copy on another thread. Once there is a leader, the live state machine has all the
     /// data.
     pub(crate) async fn clear(&self) {
-        if let Some(Ok(copy)) = self.0.take().and_then(FutureExt::now_or_never)
+        let Some(loading) = self.0.take() else { return };
+        if let Some(Ok(copy)) = loading.now_or_never()
             && let Some(copy) = Rc::into_inner(copy)
         {
             // Fails only during shutdown.
@@ -45,7 +58,7 @@ impl DiskCopy {
     }
 }
 
-fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<(DiskMachine, Index)> {
+fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<DiskState> {
     let (saved, entries, committed) = disk.read_lazily().map_err(io::Error::other)?;
     let mut applied = saved.log.base().0;
     let mut machine = rebuild_machine(&saved, applied, snapshots)?;
@@ -56,5 +69,5 @@ fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<(DiskMachine, In
         }
     });
     read.map_err(io::Error::other)?;
-    Ok((machine, applied))
+    Ok(DiskState { machine, applied })
 }

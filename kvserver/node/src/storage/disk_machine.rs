@@ -63,7 +63,7 @@ impl NextSnapshot {
     /// takes more than `max_bytes`.
     pub(crate) async fn prepare(&self, descriptor: Descriptor, max_bytes: u64) -> io::Result<()> {
         let (snap, snapshots) = (descriptor.to_snap(), self.snapshots.clone());
-        // If Raft still delivers the previous one, it is loaded again.
+        // Free the previous snapshot's machine. If Raft still delivers it, it is loaded again.
         let previous = self.next.borrow_mut().as_mut().and_then(|next| next.machine.take());
         let loaded = run_blocking(move || {
             drop(previous);
@@ -164,6 +164,7 @@ impl DiskMachine {
     }
 
     fn execute(&mut self, entry: LogEntry<'_>) {
+        // Switch to the service to which the entry belongs.
         match self {
             DiskMachine::New if is_replica_entry(entry.bytes) => {
                 *self = DiskMachine::Store(Box::default())

@@ -38,42 +38,44 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
+    /// Parses the file. The error is the first invalid line.
     fn parse(text: &str) -> Result<Origin, &str> {
         let mut origin = Origin::default();
         for line in text.lines() {
-            let fields: Vec<&str> = line.split_whitespace().collect();
-            let parsed = match &fields[..] {
-                ["file", name, inode, birth_time] => {
-                    inode.parse().ok().zip(birth_time.parse().ok()).map(|(inode, birth_time)| {
-                        origin.files.push(((*name).to_owned(), FileId { inode, born: birth_time }));
-                    })
-                }
-                ["start", start, nonce] => {
-                    start.parse().ok().zip(u64::from_str_radix(nonce, 16).ok()).map(|start| {
-                        origin.starts.push(start);
-                    })
-                }
-                ["stopped", start] => {
-                    start.parse().ok().map(|start| origin.last_clean_shutdown = Some(start))
-                }
-                _ => None,
-            };
-            parsed.ok_or(line)?;
+            origin.add_line(line).ok_or(line)?;
         }
         Ok(origin)
     }
 
+    /// Adds one line of the file. Returns `None` if it is invalid.
+    fn add_line(&mut self, line: &str) -> Option<()> {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        match fields[..] {
+            ["file", name, inode, birth_time] => {
+                let id = FileId { inode: inode.parse().ok()?, born: birth_time.parse().ok()? };
+                self.files.push((name.to_owned(), id));
+            }
+            ["start", start, nonce] => {
+                self.starts.push((start.parse().ok()?, u64::from_str_radix(nonce, 16).ok()?));
+            }
+            ["stopped", start] => self.last_clean_shutdown = Some(start.parse().ok()?),
+            _ => return None,
+        }
+        Some(())
+    }
+
     fn encode(&self) -> String {
-        let files = self
-            .files
-            .iter()
-            .map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
-        let starts =
-            self.starts.iter().map(|(start, nonce)| format!("start {start} {nonce:016x}\n"));
-        files
-            .chain(starts)
-            .chain(self.last_clean_shutdown.map(|start| format!("stopped {start}\n")))
-            .collect()
+        let mut text = String::new();
+        for (name, FileId { inode, born }) in &self.files {
+            text += &format!("file {name} {inode} {born}\n");
+        }
+        for (start, nonce) in &self.starts {
+            text += &format!("start {start} {nonce:016x}\n");
+        }
+        if let Some(start) = self.last_clean_shutdown {
+            text += &format!("stopped {start}\n");
+        }
+        text
     }
 
     /// Reads the file. The result is empty if this version has never run in the directory.
@@ -132,8 +134,11 @@ pub(crate) fn record_start(
 ) -> io::Result<Vec<(u32, u64)>> {
     let mut origin = Origin::read(dir)?;
     origin.last_clean_shutdown = None;
-    origin.files =
-        dir.folder.identity(segment)?.map(|id| (segment.to_owned(), id)).into_iter().collect();
+    origin.files.clear();
+    if let Some(id) = dir.folder.identity(segment)? {
+        origin.files.push((segment.to_owned(), id));
+    }
+
     let earlier_starts = origin.starts.clone();
     origin.starts.push(incarnation);
     origin.starts.drain(..origin.starts.len().saturating_sub(MAX_STARTS));
@@ -172,11 +177,14 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
         )));
     }
 
+    // Record the identities that the files have in this copy.
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != FILE) {
         let current_id =
             ignore_not_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
-        origin.files.extend(current_id.flatten().map(|current_id| (name, current_id)));
+        if let Some(current_id) = current_id.flatten() {
+            origin.files.push((name, current_id));
+        }
     }
     origin.write(dir).map_err(failed_to("write to the data directory"))
 }

@@ -53,10 +53,13 @@ pub(crate) fn replay_committed(
     settings: &Settings,
     meter: Rc<Meter>,
 ) -> io::Result<(NodeStore, Option<(Snap, DiskMachine)>)> {
+    // Determine the last entry to apply. Later ones stay in memory for lagging followers.
     let committed = if settings.keeps_whole_log() { 0 } else { wal.committed_at_open() };
     let tail_start = wal.tail_start(settings.trailing_bytes()).min(committed.saturating_sub(1));
     let mut upto = committed.saturating_sub(settings.trailing_entries).max(tail_start);
 
+    // Read the log. `base` is the index and term of the last applied entry, and `tail` has the
+    // entries after it. At a committed migration entry, the whole tail is applied.
     let mut base = saved.log.base();
     let mut machine = rebuild_machine(&saved, base.0, &wal.snapshots())?;
     let mut members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
@@ -73,7 +76,9 @@ pub(crate) fn replay_committed(
         if index <= upto {
             for entry in tail.drain(..) {
                 base = (base.0 + 1, entry.term);
-                members = entry.command.as_deref().and_then(members_in).or(members.take());
+                if let Some(new_members) = entry.command.as_deref().and_then(members_in) {
+                    members = Some(new_members);
+                }
                 machine.replay(base.0, &entry);
             }
         }
@@ -81,22 +86,16 @@ pub(crate) fn replay_committed(
     read.map_err(io::Error::other)?;
 
     if base != saved.log.base() {
-        // This snapshot has no file, so it holds only the membership and no data.
+        // Cover the applied entries with a snapshot that has no file, only the membership.
         let data = with_members(members.as_ref(), Vec::new());
-        saved.snap = Some(Snap { index: base.0, term: base.1, data });
+        let (index, term) = base;
+        saved.snap = Some(Snap { index, term, data });
     }
     saved.log = Log::after(base, tail);
 
-    let snapshot = saved.snap.clone().zip(Some(machine));
-    Ok((
-        NodeStore {
-            wal,
-            saved: Some(saved),
-            meter,
-            migration_index: Rc::new(Cell::new(migration_index)),
-        },
-        snapshot,
-    ))
+    let snapshot = saved.snap.clone().map(|snap| (snap, machine));
+    let migration_index = Rc::new(Cell::new(migration_index));
+    Ok((NodeStore { wal, saved: Some(saved), meter, migration_index }, snapshot))
 }
 
 impl Store for NodeStore {
@@ -107,6 +106,7 @@ impl Store for NodeStore {
     fn write(&mut self, write: Write) -> Durable {
         if let Write::Log(change) = &write {
             self.meter.record_write(change);
+            // Look for the migration entry, unless it is known and precedes the change.
             if self.migration_index.get() == 0 || self.migration_index.get() >= change.from {
                 self.migration_index.set(find_migration_entry(change.from, &change.entries));
             }

@@ -20,7 +20,10 @@ use tokio::sync::SemaphorePermit;
 const PART_BYTES: usize = 1 << 18;
 
 /// A version of a key.
-type Change = (kv_store::Bytes, Version);
+struct Change {
+    key: kv_store::Bytes,
+    version: Version,
+}
 
 /// The memory for each version in a [`History`] that is being hashed.
 const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64;
@@ -44,14 +47,14 @@ impl Changes {
             if self.len().is_multiple_of(CHUNK_LEN) {
                 self.0.push(Vec::with_capacity(CHUNK_LEN));
             }
-            self.0.last_mut().expect("there is a chunk").push((key.clone(), version));
+            self.0.last_mut().expect("there is a chunk").push(Change { key: key.clone(), version });
         }
     }
 
     /// Returns the indexes of the changes up to a revision.
     fn indexes_up_to(&self, revision: Revision) -> Vec<usize> {
         let mut indexes = Vec::from_iter(0..self.len());
-        indexes.retain(|index| self.get(*index).1.modified <= revision);
+        indexes.retain(|index| self.get(*index).version.modified <= revision);
         indexes
     }
 
@@ -75,12 +78,12 @@ fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
 }
 
 /// Returns the position of a change in the history.
-fn position((_, version): &Change) -> (Revision, u32) {
+fn position(Change { version, .. }: &Change) -> (Revision, u32) {
     (version.modified, version.order)
 }
 
 /// Returns the key and the value with which etcd stores a change.
-fn encode_change((key, version): &Change) -> (Vec<u8>, Vec<u8>) {
+fn encode_change(Change { key, version }: &Change) -> (Vec<u8>, Vec<u8>) {
     let message = match version.pair(key) {
         Some(current) => pair(current),
         // A tombstone has only the key.
@@ -95,25 +98,34 @@ impl History {
     /// covers only the ones that are still current at that revision, unless no key exists then.
     pub(crate) fn hash(self, revision: Revision) -> u32 {
         let History { head, changes, .. } = self;
-        let version = |index: &usize| &changes.get(*index).1;
+        let version = |index: &usize| &changes.get(*index).version;
         let is_put = |index: &usize| version(index).value.is_some();
         let indexes = changes.indexes_up_to(revision);
-        let keys = || indexes.chunk_by(|a, b| changes.get(*a).0 == changes.get(*b).0);
+        let keys = || indexes.chunk_by(|a, b| changes.get(*a).key == changes.get(*b).key);
 
-        // etcd overlooks a key that this very revision has deleted and put again.
-        let is_empty = !keys().any(|key| {
+        // Find out whether any key exists at the revision. etcd overlooks a key that this very
+        // revision has deleted and put again.
+        let has_keys = keys().any(|key| {
             key.last().is_some_and(is_put)
                 && key.iter().all(|index| version(index).modified < revision || is_put(index))
         });
+
+        // Select the changes of each key: all after the compaction, and possibly the last before.
         let mut hashed = Vec::with_capacity(indexes.len());
         for key in keys() {
-            let old_count = key.partition_point(|index| version(index).modified <= head.compacted);
-            let (old, new) = key.split_at(old_count);
-            hashed.extend(old.last().filter(|last| is_put(last) && (new.is_empty() || is_empty)));
-            hashed.extend(new);
+            let count = key.partition_point(|index| version(index).modified <= head.compacted);
+            let (compacted, later) = key.split_at(count);
+            if let Some(last) = compacted.last()
+                && is_put(last)
+                && (later.is_empty() || !has_keys)
+            {
+                hashed.push(*last);
+            }
+            hashed.extend(later);
         }
         changes.sort_by_position(&mut hashed);
 
+        // Hash the bucket's name, and then the changes in the order in which they were made.
         let mut hash = crc32c::crc32c(b"key");
         for index in hashed {
             let (key, value) = encode_change(changes.get(index));
@@ -129,7 +141,7 @@ impl History {
         // After a restore, the current revision has no change. `etcdutl` marks such a revision in
         // the same way.
         let has_marker = revision > compacted.max(1)
-            && indexes.last().is_none_or(|last| changes.get(*last).1.modified < revision);
+            && indexes.last().is_none_or(|last| changes.get(*last).version.modified < revision);
         let changes = Bucket {
             len: indexes.len() + usize::from(has_marker),
             entry: Box::new(move |position| match indexes.get(position) {
@@ -260,6 +272,7 @@ impl ServerContext {
         let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
         let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
 
+        // Encode and hash each part on another thread. The hash follows the last part.
         let mut remaining_bytes = database.size();
         let mut chunks = database.into_chunks();
         let mut hash = hmac_sha256::Hash::new();

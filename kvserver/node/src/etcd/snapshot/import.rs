@@ -13,6 +13,10 @@ use std::io;
 pub(crate) const KEEP_REVISION: &str = "keep-revision";
 
 const CHECKSUM_BYTES: usize = 32;
+/// Every page size is a multiple of this, so the remainder of a file's size is its checksum.
+const SECTOR_BYTES: usize = 512;
+/// No cluster gets near this limit, which leaves room for further revisions.
+const MAX_REVISION: Revision = 1 << 62;
 
 /// The content of a snapshot from `etcdctl snapshot save`, or of the file `member/snap/db`.
 #[derive(Debug)]
@@ -40,8 +44,7 @@ impl EtcdSnapshot {
         let corruption_error =
             || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
 
-        // A database's size is a multiple of its page size.
-        let (content, checksum) = file.split_at(file.len() - file.len() % 512);
+        let (content, checksum) = file.split_at(file.len() - file.len() % SECTOR_BYTES);
         let has_checksum = !checksum.is_empty();
         if has_checksum
             && (checksum.len() != CHECKSUM_BYTES || hmac_sha256::Hash::hash(content) != checksum)
@@ -70,25 +73,31 @@ impl EtcdSnapshot {
     }
 }
 
-/// Returns the revision, the position within it, and whether the change is a deletion.
-fn parse_revision_key(key: &[u8]) -> Option<(Revision, u32, bool)> {
+/// The key under which etcd stores a change.
+struct RevisionKey {
+    revision: Revision,
+    /// The change's position within the revision.
+    order: u32,
+    is_deletion: bool,
+}
+
+/// Parses `REVISION_ORDER`, with two big-endian numbers. A deletion has the suffix `t`.
+fn parse_revision_key(key: &[u8]) -> Option<RevisionKey> {
     let (revision, rest) = key.split_first_chunk()?;
     let (order, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
     let revision = Revision::from_be_bytes(*revision);
     let order = u32::try_from(u64::from_be_bytes(*order)).ok()?;
-    // No cluster gets near this limit, which leaves room for further revisions.
-    ((0..1 << 62).contains(&revision) && matches!(suffix, b"" | b"t")).then_some((
-        revision,
-        order,
-        !suffix.is_empty(),
-    ))
+    if !(0..MAX_REVISION).contains(&revision) || !matches!(suffix, b"" | b"t") {
+        return None;
+    }
+    Some(RevisionKey { revision, order, is_deletion: suffix == b"t" })
 }
 
 fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
     let mut head = Head { revision: 1, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
     for (name, value) in database.bucket("meta")? {
         if matches!(name, b"finishedCompactRev" | b"scheduledCompactRev") {
-            head.compacted = head.compacted.max(parse_revision_key(value)?.0);
+            head.compacted = head.compacted.max(parse_revision_key(value)?.revision);
         }
     }
 
@@ -99,18 +108,17 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
 
     let mut keys: BTreeMap<Bytes, Vec<Version>> = BTreeMap::new();
     for (key, value) in database.bucket("key")? {
-        let (modified, order, is_deletion) = parse_revision_key(key)?;
+        let RevisionKey { revision: modified, order, is_deletion } = parse_revision_key(key)?;
         let pair = KeyValue::decode(value).ok()?;
         head.revision = modified;
         // An entry without a key only marks the revision.
         if !pair.key.is_empty() {
-            let value = (!is_deletion).then(|| (&pair.value).into());
-            let create_revision = pair.create_revision;
+            let value = if is_deletion { None } else { Some((&pair.value).into()) };
             let version = Version {
                 modified,
                 order,
                 value,
-                created: create_revision,
+                created: pair.create_revision,
                 version: pair.version,
                 lease: pair.lease,
             };

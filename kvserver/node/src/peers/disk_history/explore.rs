@@ -18,11 +18,32 @@ enum Phase {
     Excluded,
 }
 
+/// Something that happens to one process.
+#[derive(Clone, Copy)]
+enum Event {
+    /// Its link to an observer fails or recovers.
+    ToggleLink {
+        observer: usize,
+    },
+    CloneDisk,
+    /// It starts or restarts, with this start number.
+    Start(u32),
+    Stop,
+    TogglePause,
+    Rejoin,
+    /// It acknowledges a new entry, and may also report it as durable.
+    Write {
+        observer: usize,
+        is_reported: bool,
+    },
+}
+
 /// One of the servers with a copy of the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Process {
     phase: Phase,
     is_paused: bool,
+    /// The number and the nonce of each of its starts.
     incarnations: Vec<(u32, u64)>,
     /// Its log entries; each value is written only once.
     log: Vec<u8>,
@@ -32,7 +53,7 @@ struct Process {
     links: [bool; 2],
 }
 
-/// What one of the other servers knows.
+/// What one of the two other servers knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Observer {
     incarnation: Option<(u32, u64)>,
@@ -93,10 +114,14 @@ impl World {
 
     fn probe(&self, index: usize, observer: usize) -> ProbeResult {
         let process = &self.processes[index];
-        match process.is_running() && process.links[observer] {
-            true if process.is_paused => ProbeResult::Unresponsive,
-            true if process.history().is_participating => ProbeResult::Running(process.identity()),
-            _ => ProbeResult::NotRunning,
+        if !process.is_running() || !process.links[observer] {
+            ProbeResult::NotRunning
+        } else if process.is_paused {
+            ProbeResult::Unresponsive
+        } else if process.history().is_participating {
+            ProbeResult::Running(process.identity())
+        } else {
+            ProbeResult::NotRunning
         }
     }
 
@@ -105,94 +130,117 @@ impl World {
     /// that knows of later entries.
     fn is_undecidable(&self, process: usize) -> bool {
         let candidate = &self.processes[process];
-        let reachable: Vec<usize> = (0..2).filter(|observer| candidate.links[*observer]).collect();
-        let is_participating = |other: &Process| other.phase == Phase::Member;
-        let competitors = self
-            .processes
-            .iter()
-            .enumerate()
-            .filter(|(index, other)| *index != process && is_participating(other));
-        let is_hidden = |(index, competitor): (usize, &Process)| {
-            !reachable.iter().any(|observer| {
-                competitor.links[*observer]
-                    && self.observers[*observer].accepted_process == index
-                    && self.observers[*observer].incarnation.is_some()
-            })
-        };
-        competitors.into_iter().any(is_hidden)
-            || self.observers.iter().zip(candidate.links).any(|(other, reachable)| {
-                // The disk was cloned during the last accepted run, and no server knows of any
-                // entries after that.
-                let is_same_run =
-                    other.incarnation.is_some_and(|start| candidate.incarnations.contains(&start));
-                let is_unreported = is_same_run && other.durable_count <= candidate.log.len();
-                (!reachable || is_unreported) && !candidate.log.starts_with(&other.acked_entries)
-            })
+
+        // Look for a running member that none of the reachable observers would probe.
+        for (index, competitor) in self.processes.iter().enumerate() {
+            if index == process || competitor.phase != Phase::Member {
+                continue;
+            }
+            let is_visible = self.observers.iter().enumerate().any(|(link, observer)| {
+                candidate.links[link]
+                    && competitor.links[link]
+                    && observer.accepted_process == index
+                    && observer.incarnation.is_some()
+            });
+            if !is_visible {
+                return true;
+            }
+        }
+
+        // Look for a lost entry that its observer cannot point out.
+        self.observers.iter().zip(candidate.links).any(|(observer, is_reachable)| {
+            // The disk was cloned during the last accepted run, and no later entry was reported.
+            let is_same_run =
+                observer.incarnation.is_some_and(|start| candidate.incarnations.contains(&start));
+            let is_unreported = is_same_run && observer.durable_count <= candidate.log.len();
+            (!is_reachable || is_unreported) && !candidate.log.starts_with(&observer.acked_entries)
+        })
     }
 
     /// Returns all possible next states.
     fn successors(&self, max_processes: usize) -> Vec<World> {
         let mut next = Vec::new();
         for index in 0..self.processes.len() {
-            let process = &self.processes[index];
-            let mut change = |change: &dyn Fn(&mut World)| {
+            for event in self.possible_events(index, max_processes) {
                 let mut world = self.clone();
-                change(&mut world);
+                world.apply(index, event);
                 next.push(world);
-            };
-            // At most one link is broken at a time.
-            let has_broken_link = self.processes.iter().any(|other| other.links.contains(&false));
-            for observer in (0..2).filter(|observer| !has_broken_link || !process.links[*observer])
-            {
-                change(&|world| world.processes[index].links[observer] ^= true);
-            }
-            if self.processes.len() < max_processes {
-                change(&|world| {
-                    let links = [true; 2];
-                    let clone = Process {
-                        phase: Phase::Off,
-                        is_paused: false,
-                        links,
-                        ..world.processes[index].clone()
-                    };
-                    world.processes.push(clone);
-                });
-            }
-            let start = process.incarnations.last().map_or(1, |(start, _)| start + 1);
-            if start <= MAX_STARTS {
-                change(&|world| {
-                    let process = &mut world.processes[index];
-                    process.incarnations.push((start, index as u64));
-                    (process.phase, process.is_paused, process.initial_log_len) =
-                        (Phase::Checking, false, process.log.len());
-                });
-            }
-            if !process.is_running() {
-                continue;
-            }
-            change(&|world| {
-                (world.processes[index].phase, world.processes[index].is_paused) =
-                    (Phase::Off, false)
-            });
-            if process.phase == Phase::Member {
-                change(&|world| world.processes[index].is_paused ^= true);
-            }
-            if process.is_paused {
-                continue;
-            }
-            if matches!(process.phase, Phase::Checking | Phase::Returning)
-                && !self.is_undecidable(index)
-            {
-                change(&|world| world.request_rejoin(index));
-            }
-            if process.phase == Phase::Member && self.write_count < MAX_ENTRIES {
-                for observer in (0..2).filter(|observer| process.links[*observer]) {
-                    change(&|world| world.write(index, observer, false));
-                    change(&|world| world.write(index, observer, true));
-                }
             }
         }
         next
+    }
+
+    /// Returns what can happen to a process next.
+    fn possible_events(&self, index: usize, max_processes: usize) -> Vec<Event> {
+        let process = &self.processes[index];
+        let mut events = Vec::new();
+
+        // At most one link is broken at a time.
+        let has_broken_link = self.processes.iter().any(|other| other.links.contains(&false));
+        for observer in 0..2 {
+            if !has_broken_link || !process.links[observer] {
+                events.push(Event::ToggleLink { observer });
+            }
+        }
+        if self.processes.len() < max_processes {
+            events.push(Event::CloneDisk);
+        }
+        let start = process.incarnations.last().map_or(1, |(start, _)| start + 1);
+        if start <= MAX_STARTS {
+            events.push(Event::Start(start));
+        }
+
+        // A running process can stop, and a member can also pause or resume.
+        if !process.is_running() {
+            return events;
+        }
+        events.push(Event::Stop);
+        if process.phase == Phase::Member {
+            events.push(Event::TogglePause);
+        }
+
+        // Only a process that is not paused talks to the observers.
+        if process.is_paused {
+            return events;
+        }
+        if matches!(process.phase, Phase::Checking | Phase::Returning)
+            && !self.is_undecidable(index)
+        {
+            events.push(Event::Rejoin);
+        }
+        if process.phase == Phase::Member && self.write_count < MAX_ENTRIES {
+            for observer in (0..2).filter(|observer| process.links[*observer]) {
+                events.push(Event::Write { observer, is_reported: false });
+                events.push(Event::Write { observer, is_reported: true });
+            }
+        }
+        events
+    }
+
+    fn apply(&mut self, index: usize, event: Event) {
+        let process = &mut self.processes[index];
+        match event {
+            Event::ToggleLink { observer } => process.links[observer] = !process.links[observer],
+            Event::CloneDisk => {
+                let links = [true; 2];
+                let copy =
+                    Process { phase: Phase::Off, is_paused: false, links, ..process.clone() };
+                self.processes.push(copy);
+            }
+            Event::Start(start) => {
+                process.incarnations.push((start, index as u64));
+                process.phase = Phase::Checking;
+                process.is_paused = false;
+                process.initial_log_len = process.log.len();
+            }
+            Event::Stop => {
+                process.phase = Phase::Off;
+                process.is_paused = false;
+            }
+            Event::TogglePause => process.is_paused = !process.is_paused,
+            Event::Rejoin => self.request_rejoin(index),
+            Event::Write { observer, is_reported } => self.write(index, observer, is_reported),
+        }
     }
 
     /// Makes a process ask every reachable server whether it may rejoin, and then have them record

@@ -31,6 +31,19 @@ pub(super) type Queue = mpsc::UnboundedSender<u64>;
 
 type ProposalResult = Result<(Index, Term), NotAccepted>;
 
+/// Requests that share one message to the leader.
+#[derive(Default)]
+struct Batch {
+    numbers: Vec<u64>,
+    entries: Vec<Vec<u8>>,
+}
+
+/// Wakes the proposing task at or before the earliest deadline or retry.
+struct Timer {
+    at: Duration,
+    sleep: LocalBoxFuture<'static, ()>,
+}
+
 /// A request that this server has accepted but not answered.
 pub(super) struct Waiter<A> {
     outcome: oneshot::Sender<Outcome<A>>,
@@ -60,8 +73,11 @@ impl<A> Waiter<A> {
     /// Whether the request must be proposed again. As long as the term does not change, an accepted
     /// entry will be committed.
     fn needs_retry(&self, current_term: Term) -> bool {
-        self.last_result
-            .is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
+        match self.last_result {
+            None => false,
+            Some(Ok((_, term))) => term < current_term,
+            Some(Err(_)) => true,
+        }
     }
 }
 
@@ -120,7 +136,9 @@ impl<M: Machine> Replica<M> {
         }
         let outcome = receiver.await.unwrap_or(Outcome::Failed(RequestError::Unknown));
 
-        if let Some((mut traced, tracer)) = traced.zip(self.tracer.get()) {
+        if let Some(mut traced) = traced
+            && let Some(tracer) = self.tracer.get()
+        {
             traced.outcome = match &outcome {
                 Outcome::Answer(answer) => (tracer.outcome)(answer),
                 Outcome::Failed(RequestError::Unknown) => KvOutcome::Unknown {},
@@ -140,27 +158,31 @@ impl<M: Machine> Replica<M> {
     async fn send_proposals(&self, mut queue: mpsc::UnboundedReceiver<u64>) {
         let mut in_flight = FuturesUnordered::new();
         let mut moved = Box::pin(self.raft().moved());
-        // Fires at or before the earliest deadline or retry.
-        let mut timer: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
+        let mut timer: Option<Timer> = None;
 
         poll_fn(|cx| {
             loop {
-                let mut next_check = Duration::MAX;
+                // Review all requests if Raft's state has changed or the timer has fired.
                 let has_moved = moved.as_mut().poll(cx).is_ready();
-                if has_moved {
+                let needs_review = if has_moved {
                     moved.set(self.raft().moved());
-                }
-                if has_moved
-                    || timer.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready())
-                {
-                    (timer, next_check) = (None, self.check_pending_requests());
+                    true
+                } else if let Some(timer) = &mut timer {
+                    timer.sleep.as_mut().poll(cx).is_ready()
+                } else {
+                    false
+                };
+                let mut next_check = Duration::MAX;
+                if needs_review {
+                    next_check = self.check_pending_requests();
+                    timer = None;
                 }
 
                 // Send the queued requests in batches.
                 while let Poll::Ready(Some(first)) = queue.poll_recv(cx) {
                     let numbers =
                         std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
-                    let (numbers, entries) = self.take_batch(numbers, &mut next_check);
+                    let Batch { numbers, entries } = self.take_batch(numbers, &mut next_check);
                     in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
 
@@ -171,8 +193,9 @@ impl<M: Machine> Replica<M> {
 
                 // A new timer or `moved` future wakes this task only once it has been polled, so
                 // either one takes another pass.
-                if next_check < timer.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
-                    timer = Some((next_check, self.host.sleep_until(next_check)));
+                if next_check < timer.as_ref().map_or(Duration::MAX, |timer| timer.at) {
+                    timer =
+                        Some(Timer { at: next_check, sleep: self.host.sleep_until(next_check) });
                 } else if !has_moved {
                     return Poll::Pending;
                 }
@@ -181,22 +204,18 @@ impl<M: Machine> Replica<M> {
         .await
     }
 
-    /// Returns the numbers and entries of the next batch, and lowers `next_check` to their
-    /// deadlines.
-    fn take_batch(
-        &self,
-        numbers: impl Iterator<Item = u64>,
-        next_check: &mut Duration,
-    ) -> (Vec<u64>, Vec<Vec<u8>>) {
+    /// Returns the next batch, and lowers `next_check` to the deadlines of its requests.
+    fn take_batch(&self, numbers: impl Iterator<Item = u64>, next_check: &mut Duration) -> Batch {
         let state = self.state.borrow();
-        let mut batch = (Vec::new(), Vec::new());
+        let mut batch = Batch::default();
         let mut bytes = 0;
 
-        for (number, waiter) in
-            numbers.filter_map(|number| Some((number, state.waiters.get(&number)?)))
-        {
+        for number in numbers {
+            // Skip a request that has ended since it was queued.
+            let Some(waiter) = state.waiters.get(&number) else { continue };
             *next_check = waiter.deadline.min(*next_check);
-            batch.extend([(number, waiter.entry.clone())]);
+            batch.numbers.push(number);
+            batch.entries.push(waiter.entry.clone());
             bytes += waiter.entry.len();
             if bytes >= BATCH_BYTES {
                 break;
@@ -222,7 +241,8 @@ impl<M: Machine> Replica<M> {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
                 let delay = if result.is_ok() { Duration::ZERO } else { RETRY_DELAY };
-                next_check = next_check.min(waiter.deadline().0).min(self.host.now() + delay);
+                let (deadline, _) = waiter.deadline();
+                next_check = next_check.min(deadline).min(self.host.now() + delay);
             }
         }
         next_check
@@ -278,30 +298,48 @@ impl<M: Machine> Replica<M> {
 
     /// Appends entries to the log if this server is the leader.
     pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
-        let has_space = self.space_check.get().filter(|_| self.raft().get_state().1);
-        let has_backlog = has_space
-            .and(self.backlog_check.get())
-            .is_some_and(|has_backlog| has_backlog(self.raft().state().commit_index));
-        let refusal = |entry: &Vec<u8>| {
+        let refusals = self.check_entries(&entries);
+        let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
+        let mut proposed =
+            self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
+
+        // Merge the refusals with Raft's results, in the order of the entries.
+        let mut results = Vec::with_capacity(refusals.len());
+        for refusal in refusals {
+            results.push(match refusal {
+                Some(refusal) => Err(refusal),
+                None => match proposed.next() {
+                    Some(result) => result.map_err(to_not_accepted),
+                    None => Err(NotAccepted::Unknown),
+                },
+            });
+        }
+        results
+    }
+
+    /// Returns for each entry why it must stay out of the log, or `None` if it may be appended.
+    fn check_entries(&self, entries: &[Vec<u8>]) -> Vec<Option<NotAccepted>> {
+        // Only the leader's space counts. On any other server, Raft refuses the entries.
+        let (_, is_leader) = self.raft().get_state();
+        let space_check = if is_leader { self.space_check.get() } else { None };
+        let has_backlog = match self.backlog_check.get() {
+            Some(has_backlog) if is_leader => has_backlog(self.raft().state().commit_index),
+            _ => false,
+        };
+
+        let check_entry = |entry: &Vec<u8>| {
             let (_, command) = decode_entry(entry)?;
-            if has_space.is_some_and(|check| !self.with_machine(|machine| check(machine, command)))
+            if let Some(has_space) = space_check
+                && !self.with_machine(|machine| has_space(machine, command))
             {
                 return Some(NotAccepted::NoSpace);
             }
-            // Servers of every version retry after this refusal.
-            (has_backlog || self.delay_check.get().is_some_and(|must_wait| must_wait(command)))
-                .then_some(NotAccepted::NotLeader)
+            if has_backlog || self.delay_check.get().is_some_and(|must_wait| must_wait(command)) {
+                // Servers of every version retry after this refusal.
+                return Some(NotAccepted::NotLeader);
+            }
+            None
         };
-        let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
-
-        let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
-        let mut results =
-            self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
-
-        let result = |refusal| match refusal {
-            Some(refusal) => Err(refusal),
-            None => results.next().ok_or(NotAccepted::Unknown)?.map_err(to_not_accepted),
-        };
-        refusals.into_iter().map(result).collect()
+        entries.iter().map(check_entry).collect()
     }
 }

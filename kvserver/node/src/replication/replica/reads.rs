@@ -57,14 +57,18 @@ impl<M: Machine> Replica<M> {
     pub(super) async fn confirm_reads(self, mut receiver: mpsc::UnboundedReceiver<Read>) {
         let mut batch: Vec<Read> = Vec::new();
         loop {
-            batch.extend(std::iter::from_fn(|| receiver.try_recv().ok()));
+            // Collect the reads that have arrived, or wait for one.
+            while let Ok(read) = receiver.try_recv() {
+                batch.push(read);
+            }
             let Some(deadline) = batch.iter().map(|read| read.deadline).min() else {
                 // The channel stays open, because this task holds the replica.
                 batch.extend(receiver.recv().await);
                 continue;
             };
 
-            // A leader that has been replaced may never respond.
+            // Ask the leader. Give up if Raft's state changes, because a leader that has been
+            // replaced may never respond.
             let interruption =
                 select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
             if let Either::Left((Some(confirmed_by), _)) =
@@ -75,6 +79,7 @@ impl<M: Machine> Replica<M> {
                     let _ = read.result_sender.send(confirmed_by);
                 }
             } else {
+                // Try again with the reads that still have time.
                 let now = self.host.now();
                 batch.retain(|read| read.deadline > now && !read.result_sender.is_closed());
             }
@@ -115,10 +120,11 @@ impl<M: Machine> Replica<M> {
             Err(error) => Err(error),
         };
 
-        match read_index {
-            Ok(index) => self.wait_until_executed(index).await,
-            Err(_) => self.host.sleep_until(self.host.now() + RETRY_DELAY).await,
-        }
-        read_index.is_ok().then_some(confirmed_by)
+        let Ok(index) = read_index else {
+            self.host.sleep_until(self.host.now() + RETRY_DELAY).await;
+            return None;
+        };
+        self.wait_until_executed(index).await;
+        Some(confirmed_by)
     }
 }

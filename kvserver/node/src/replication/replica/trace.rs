@@ -59,14 +59,20 @@ impl<M: Machine> Replica<M> {
     /// Records the arrival of a linearizable read without a session, if requests are recorded.
     pub(crate) fn trace_get(&self) -> Option<Box<TracedRequest>> {
         // Without Raft's own confirmation of reads, nothing in the trace would justify the result.
-        self.tracer.get().filter(|_| !self.confirms_by_entries.get())?;
+        if self.tracer.get().is_none() || self.confirms_by_entries.get() {
+            return None;
+        }
         let op = self.state.borrow_mut().next_request_id(self.me).op();
         Some(self.trace_arrival(Event::GetRecvd { op }, op, KvOutcome::Failed {}))
     }
 
     /// Records the arrival of a write, unless it belongs to a session, whose service records it.
     pub(super) fn trace_put(&self, id: &RequestId, command: &[u8]) -> Option<Box<TracedRequest>> {
-        let op = (self.tracer.get()?.op)(id, command).filter(|op| *op == id.op())?;
+        let tracer = self.tracer.get()?;
+        let op = (tracer.op)(id, command)?;
+        if op != id.op() {
+            return None;
+        }
         Some(self.trace_arrival(Event::PutRecvd { op }, op, KvOutcome::Unknown {}))
     }
 

@@ -18,6 +18,31 @@ pub(super) const BUCKET_HEADER_BYTES: usize = 16;
 /// each).
 pub(super) const META_BYTES: usize = 56;
 
+/// The position of a little-endian number in one of these structures.
+#[derive(Clone, Copy)]
+pub(super) struct Field {
+    pub(super) offset: usize,
+    pub(super) length: usize,
+}
+
+pub(super) const PAGE_ID: Field = Field { offset: 0, length: 8 };
+pub(super) const PAGE_KIND: Field = Field { offset: 8, length: 2 };
+pub(super) const PAGE_ELEMENT_COUNT: Field = Field { offset: 10, length: 2 };
+pub(super) const PAGE_OVERFLOW: Field = Field { offset: 12, length: 4 };
+
+pub(super) const LEAF_KEY_OFFSET: Field = Field { offset: 4, length: 4 };
+pub(super) const LEAF_KEY_SIZE: Field = Field { offset: 8, length: 4 };
+pub(super) const LEAF_VALUE_SIZE: Field = Field { offset: 12, length: 4 };
+pub(super) const BRANCH_CHILD: Field = Field { offset: 8, length: 8 };
+pub(super) const BUCKET_ROOT: Field = Field { offset: 0, length: 8 };
+
+pub(super) const META_MAGIC: Field = Field { offset: 0, length: 4 };
+pub(super) const META_VERSION: Field = Field { offset: 4, length: 4 };
+pub(super) const META_PAGE_SIZE: Field = Field { offset: 8, length: 4 };
+pub(super) const META_ROOT: Field = Field { offset: 16, length: 8 };
+pub(super) const META_PAGE_COUNT: Field = Field { offset: 40, length: 8 };
+pub(super) const META_TRANSACTION: Field = Field { offset: 48, length: 8 };
+
 pub(super) const BRANCH_PAGE: u16 = 0x01;
 pub(super) const LEAF_PAGE: u16 = 0x02;
 pub(super) const META_PAGE: u16 = 0x04;
