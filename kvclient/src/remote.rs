@@ -71,6 +71,7 @@ impl Remote {
         }
     }
 
+    /// Makes a call, and records it as `kind` and its response as `answer`.
     async fn recorded(
         &self,
         op: Op,
@@ -81,8 +82,8 @@ impl Remote {
     ) -> Option<KvRpcResponse> {
         let recorder = self.host.recorder();
         let stamp = recorder.record(Event::KvSend { kind, to: self.to.into(), op }, None, None);
-        // The receiver must not name a cause that no trace contains.
-        let stamp = recorder.is_enabled().then_some(stamp);
+        // Send no stamp without a trace: the receiver would name a cause that is recorded nowhere.
+        let stamp = if recorder.is_enabled() { Some(stamp) } else { None };
         let (cause, response) = self.call(stamp, rpc, at).await?;
         recorder.record(Event::KvRecv { kind: answer, from: self.to.into(), op }, None, cause);
         Some(response)
@@ -139,6 +140,7 @@ impl<H: Handlers> KvService<H> {
         KvService { host, handlers }
     }
 
+    /// Records the arrival of the current call. Returns its sender.
     fn received(&self, kind: KvKind, op: Op) -> Option<Node> {
         let incoming = incoming()?;
         let from = incoming.from;
@@ -146,6 +148,7 @@ impl<H: Handlers> KvService<H> {
         Some(from)
     }
 
+    /// Records that the response is being sent, and attaches the record's stamp to it.
     fn answers(&self, kind: KvKind, to: Node, op: Op) {
         reply_with_stamp(self.host.recorder().record(Event::KvSend { kind, to, op }, None, None));
     }

@@ -1,6 +1,8 @@
-//! Finds the type of a server's `own` field. Solutions written for released kits do not define
-//! `OwnState`. A name that is imported into a block hides the one outside it, and a glob import may
-//! find nothing.
+//! Chooses the type of a server's `own` field: `OwnState` from the student's `server.rs`, or `()`
+//! for solutions written for earlier kits, which do not define it.
+//!
+//! The block below imports everything from `server.rs`. If that includes an `OwnState`, it hides
+//! the fallback outside the block. If not, the import is still valid, and the fallback applies.
 
 use crate::start::{HasOwnState, KvServer};
 

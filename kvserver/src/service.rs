@@ -91,7 +91,8 @@ impl Service {
                     self.applied = index;
                     return true;
                 }
-                // Every other entry is a request, so decoding cannot fail.
+                // Skip an entry that is not a request. The entry that migrates a real cluster to
+                // the store is an example.
                 let Ok(request) = decode::<Request>(&command) else { return false };
                 self.execute(index, &command, request, recorder);
                 true

@@ -38,21 +38,22 @@ pub(super) struct Clerks {
 impl Clerks {
     pub(super) fn new(network: &Network) -> Clerks {
         let host = &network.host;
-        let clerk = |(group, servers): (&GroupId, &Vec<_>)| {
+        let mut clerks = BTreeMap::new();
+        for (group, servers) in &network.directory.groups {
             let remotes = servers
                 .iter()
                 .map(|to| Remote::new(host.clone(), *to, network.connect(*to, SERVICE)));
-            (*group, Clerk::new(host.clone(), remotes.collect(), CLERK_TIMEOUTS))
-        };
-        Clerks { host: host.clone(), clerks: network.directory.groups.iter().map(clerk).collect() }
+            clerks.insert(*group, Clerk::new(host.clone(), remotes.collect(), CLERK_TIMEOUTS));
+        }
+        Clerks { host: host.clone(), clerks }
     }
 
     /// Sends the request to a group, and retries there for up to 1.5 s.
     pub(super) async fn ask(&mut self, group: GroupId, request: &Request) -> Answer {
         let Some(clerk) = self.clerks.get_mut(&group) else { return Answer::NoResponse };
         match clerk.operate(request.clone()).await {
-            // Lab 3's messages cannot change, because solutions match on them. Lab 3 never sends
-            // this outcome.
+            // `Failed` means "wrong group", because lab 3 never sends it. A new variant would break
+            // solutions that match on lab 3's messages.
             Ok(KvOutcome::Failed {}) => {
                 let op = request.op;
                 let shard = shard_of(request.call.key());

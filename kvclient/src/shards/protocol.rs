@@ -59,9 +59,13 @@ pub fn variant_name(value: &impl Debug) -> String {
     struct Name(String);
     impl Write for Name {
         fn write_str(&mut self, text: &str) -> fmt::Result {
-            let end = text.find(|c: char| !c.is_alphanumeric());
-            self.0.push_str(&text[..end.unwrap_or(text.len())]);
-            end.map_or(Ok(()), |_| Err(fmt::Error))
+            match text.find(|c: char| !c.is_alphanumeric()) {
+                Some(end) => {
+                    self.0.push_str(&text[..end]);
+                    Err(fmt::Error)
+                }
+                None => self.0.write_str(text),
+            }
         }
     }
     let mut name = Name(String::new());

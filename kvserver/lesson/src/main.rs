@@ -54,10 +54,14 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let faulty = play(lesson, "kvserver-lesson", lesson.mode(), &out_dir)?;
     let safe = play(lesson, "kvserver", "safe", &out_dir)?;
     println!("\nTraces, logs and disks: {}", out_dir.display());
-    Ok(!faulty.kept && !faulty.broken.is_empty() && safe.kept && safe.broken.is_empty())
+
+    // `kept` says that the acknowledged write has survived, and `broken` lists the violated rules.
+    let has_faulty_failed = !faulty.kept && !faulty.broken.is_empty();
+    let has_safe_passed = safe.kept && safe.broken.is_empty();
+    Ok(has_faulty_failed && has_safe_passed)
 }
 
-/// Returns a directory that does not exist. Only the default one is deleted to that end.
+/// Returns a directory that does not exist. Deletes the default one, but never a requested one.
 fn choose_out_dir(requested: Option<&Path>) -> anyhow::Result<PathBuf> {
     if let Some(out_dir) = requested {
         if out_dir.exists() {

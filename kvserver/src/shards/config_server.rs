@@ -37,6 +37,17 @@ impl ConfigServer {
     pub fn stored(&self) -> Option<Layout> {
         self.layout.borrow().clone()
     }
+
+    /// Keeps a copy of a layout that has been written, and records it, unless this is a retry.
+    fn record_write(&self, op: Op, json: &str) {
+        let is_first_attempt = self.completed_writes.borrow_mut().insert(op);
+        if is_first_attempt && let Ok(layout) = serde_json::from_str::<Layout>(json) {
+            self.layout.replace(Some(layout.clone()));
+            let client = Node::Client(op.client_id);
+            let event = Event::LayoutStored { by: client, layout: Box::new(layout) };
+            self.host.recorder().record(event, None, None);
+        }
+    }
 }
 
 impl Handlers for ConfigServer {
@@ -49,13 +60,8 @@ impl Handlers for ConfigServer {
         if has_written
             && let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
             && key == LAYOUT_KEY
-            && self.completed_writes.borrow_mut().insert(request.op)
-            && let Ok(layout) = serde_json::from_str::<Layout>(value)
         {
-            self.layout.replace(Some(layout.clone()));
-            let client = Node::Client(request.op.client_id);
-            let event = Event::LayoutStored { by: client, layout: Box::new(layout) };
-            self.host.recorder().record(event, None, None);
+            self.record_write(request.op, value);
         }
         response
     }

@@ -36,6 +36,7 @@ pub(super) struct GroupState {
 /// Returns what a group has of a shard.
 fn observe(group: &Group, shard: Shard) -> Holding {
     let stored = group.held(shard).map(|machine| machine.keys());
+    // The key `k3` belongs to shard 3, and so on.
     let status = match (group.serve_get(&format!("k{shard}")), stored) {
         (Some(_), _) => ShardStatus::Serving,
         (None, Some(_)) => ShardStatus::Frozen,
@@ -152,6 +153,7 @@ impl ShardedState for GroupState {
         self.recorder.record(event, None, None);
         self.record_entry(index, shard);
 
+        // Reply to the handlers that are waiting for this very entry.
         for (_, waiter) in self.waiters.borrow_mut().extract_if(.., |(other, _)| other == entry) {
             // Sending fails if the handler has given up.
             let _ = waiter.send(reply.clone());
