@@ -10,12 +10,14 @@ pub fn width(text: &str) -> usize {
 /// Splits `text` after the longest prefix that fits in `width` cells.
 pub fn split(text: &str, width: usize) -> (&str, &str) {
     let mut used = 0;
-    let fits = |(_, c): &(usize, char)| {
-        used += c.width().unwrap_or(0);
-        used <= width
-    };
-    let end =
-        text.char_indices().take_while(fits).last().map_or(0, |(offset, c)| offset + c.len_utf8());
+    let mut end = 0;
+    for character in text.chars() {
+        used += character.width().unwrap_or(0);
+        if used > width {
+            break;
+        }
+        end += character.len_utf8();
+    }
     text.split_at(end)
 }
 
@@ -41,14 +43,16 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
 
     for mut word in text.split_whitespace() {
         let size = self::width(word);
-        let fits = remaining_width > size && !lines.is_empty();
-        if let Some(line) = lines.last_mut().filter(|_| fits) {
+        if remaining_width > size
+            && let Some(line) = lines.last_mut()
+        {
             line.push(' ');
             line.push_str(word);
             remaining_width -= size + 1;
             continue;
         }
 
+        // Start a new line, or several if the word is too long for one.
         while !word.is_empty() {
             let (mut part, mut rest) = split(word, width);
             if part.is_empty() {

@@ -32,7 +32,7 @@ use clusters::InactiveCluster;
 use commits::Commits;
 use links::Links;
 use raftlab_types::sorted::SortedMap;
-use replica::Moment;
+use replica::{Acknowledgement, Moment};
 use shards::Shards;
 use tracecheck_schema::{
     Durability, Event, GroupId, Header, Index, Kind, Node, Record, Server, Stamp, State, Term,
@@ -187,9 +187,17 @@ impl Context {
         true
     }
 
-    /// For Raft's rules, the incarnation of a project's server begins when it starts Raft.
+    /// Whether the current record is the first of its node's incarnation.
+    #[inline]
+    pub(crate) fn begins_incarnation(&self) -> bool {
+        self.now.opens
+    }
+
+    /// Tracks whether a project's server runs Raft. For Raft's rules, its incarnation begins not
+    /// with its first record, but when it starts Raft. Until then, it counts as scripted.
     fn observe_embedded(&mut self, server: Server, record: &Record) {
-        if std::mem::take(&mut self.now.opens) {
+        if self.now.opens {
+            self.now.opens = false;
             self.scripted.insert(server);
         }
         if matches!(record.event, Event::ServerStart { .. }) && !self.is_judged(server) {
@@ -198,8 +206,11 @@ impl Context {
         }
     }
 
+    /// Notes the records that the current record shows to be missing: its cause, or earlier records
+    /// of its node.
     fn note_missing_records(&mut self, at: Stamp) {
-        // A killed process can lose only its last records, never ones in the middle.
+        // A killed process can lose only its last records. That may explain a missing cause or
+        // incarnation, but never a gap in the middle.
         let Context { now, gaps, tails, lost_tails, .. } = self;
         let ends = if *lost_tails { tails } else { &mut *gaps };
         if let Some(missing) = now.missing {
@@ -247,8 +258,9 @@ impl Context {
                 if votes_for.is_some() || !self.coverage.is_kit =>
             {
                 let candidate = votes_for.unwrap_or(to);
-                let mut votes = self.votes.get_mut(&(term, candidate)).into_iter().flatten();
-                if let Some(vote) = votes.find(|vote| vote.voter == server) {
+                if let Some(votes) = self.votes.get_mut(&(term, candidate))
+                    && let Some(vote) = votes.iter_mut().find(|vote| vote.voter == server)
+                {
                     vote.sent.get_or_insert(record.at);
                 }
             }
@@ -260,41 +272,76 @@ impl Context {
 
     /// Updates logs, disks, commits and in-flight AppendEntries from a record.
     fn update_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
-        let at = record.at;
-        let now = Moment { at, position: self.now.position };
-
-        // The request's leaderCommit, and the term of the last entry being acknowledged.
-        let (leader_commit, reported_term) = match record.event {
-            Event::AppendConfirm { match_index: index, .. }
-            | Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. } => {
-                match self.current_request(server) {
-                    Some((_, RequestLookup::Request(request))) => {
-                        (request.commit, request.term_at(index))
-                    }
-                    _ => (0, None),
-                }
-            }
-            _ => (0, None),
-        };
-
+        let position = self.now.position;
         self.members.observe(&record.event);
+
         let replica = self.replicas.get_mut(server);
         if begins_step || self.now.opens {
             replica.begin_step();
-            self.members.begin_step(server, now.position);
+            self.members.begin_step(server, position);
         }
-
         if self.now.opens {
-            let is_first = self.order.incarnations(at.node) == 1;
-            let is_start = matches!(record.event, Event::ServerStart { .. });
-            replica.begin_incarnation(
-                self.real_disks,
-                record.state.filter(|_| is_start),
-                at,
-                is_first,
-            );
+            let state = match record.event {
+                Event::ServerStart { .. } => record.state,
+                _ => None,
+            };
+            let is_first = self.order.incarnations(record.at.node) == 1;
+            replica.begin_incarnation(self.real_disks, state, record.at, is_first);
         }
 
+        self.apply_log_event(server, record);
+
+        // Update the server's configuration if its log may have changed. A server uses the latest
+        // configuration in its log, committed or not.
+        let is_write = matches!(
+            record.event,
+            Event::Restored { .. }
+                | Event::LogWrite { .. }
+                | Event::SnapshotWrite { .. }
+                | Event::LogCompact { .. }
+        );
+        if is_write || self.now.opens {
+            let log = &self.replicas.get_mut(server).written.log;
+            self.members.update_from_log(server, log, position);
+        }
+    }
+
+    /// Returns what a record acknowledges, if it is an AppendConfirm or sends a successful reply.
+    fn acknowledgement(&self, server: Server, event: &Event) -> Option<Acknowledgement> {
+        let (Event::AppendConfirm { to, term, match_index: index }
+        | Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. }) = *event
+        else {
+            return None;
+        };
+
+        let mut ack = Acknowledgement { to, term, index, entry_term: None, leader_commit: 0 };
+        if let Some((_, RequestLookup::Request(request))) = self.current_request(server) {
+            ack.entry_term = request.term_at(index);
+            ack.leader_commit = request.commit;
+        }
+        Some(ack)
+    }
+
+    /// Applies a write, a sync, a commit, or an AppendEntries or its acknowledgement.
+    fn apply_log_event(&mut self, server: Server, record: &Record) {
+        let at = record.at;
+        let now = Moment { at, position: self.now.position };
+
+        if let Some(ack) = self.acknowledgement(server, &record.event) {
+            let replica = self.replicas.get_mut(server);
+            if let Event::AppendConfirm { .. } = record.event {
+                return replica.confirm(ack);
+            }
+            replica.note_confirmation_sent(ack.to, ack.term, ack.index);
+            // A scripted server may not record its writes, so its acknowledgement counts as the
+            // write.
+            if self.scripted.contains(server) {
+                replica.note_entry(ack.entry_term.unwrap_or(ack.term), ack.index, now);
+            }
+            return;
+        }
+
+        let replica = self.replicas.get_mut(server);
         match record.event {
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
                 let image = Image::restored((term, voted_for), (snap_index, snap_term), entries);
@@ -304,10 +351,8 @@ impl Context {
                 replica.write(Write::Vote((term, voted_for)), now);
             }
             Event::LogWrite { from, ref entries, .. } => {
-                replica.write(
-                    Write::Entries { from, slots: entries.iter().map(Slot::from).collect() },
-                    now,
-                );
+                let slots = entries.iter().map(Slot::from).collect();
+                replica.write(Write::Entries { from, slots }, now);
             }
             Event::SnapshotWrite { index, term, .. } => {
                 replica.write(Write::Snapshot { index, term }, now)
@@ -316,27 +361,12 @@ impl Context {
             Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
                 replica.synced((term, voted_for), (last_index, last_term), snap_index, now);
             }
-            Event::AppendConfirm { to, term, match_index } => {
-                replica.confirm(to, (term, leader_commit), (match_index, reported_term));
-            }
             Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
-                let prev = (prev_index, prev_term);
-                self.links.note_created(
-                    server,
-                    to,
-                    Request::new(at, (term, leader_commit), prev, entries),
-                );
+                let request = Request::new(at, term, leader_commit, prev_index, prev_term, entries);
+                self.links.note_created(server, to, request);
             }
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 self.links.note_sent(server, to, term, at)
-            }
-            Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. } => {
-                replica.note_confirmation_sent(to, term, index);
-                // A scripted server may not record its writes, so its acknowledgement counts as the
-                // write.
-                if self.scripted.contains(server) {
-                    replica.note_entry(reported_term.unwrap_or(term), index, now);
-                }
             }
             Event::CoordCommit { term, index, entry_term, operation } => {
                 let commit = Commit { at, server, term, index, entry_term, operation };
@@ -346,20 +376,6 @@ impl Context {
                 }
             }
             _ => {}
-        }
-
-        let is_write = matches!(
-            record.event,
-            Event::Restored { .. }
-                | Event::LogWrite { .. }
-                | Event::SnapshotWrite { .. }
-                | Event::LogCompact { .. }
-        );
-        // A server uses the latest configuration in its log, committed or not, so any change to the
-        // log can change it.
-        if is_write || self.now.opens {
-            let log = &self.replicas.get_mut(server).written.log;
-            self.members.update_from_log(server, log, now.position);
         }
     }
 
@@ -450,11 +466,11 @@ impl Context {
         term: Term,
         voter: Server,
     ) -> impl Iterator<Item = (Server, Stamp)> {
-        self.votes.range((term, Server(0))..=(term, Server(u8::MAX))).flat_map(
-            move |((_, to), votes)| {
-                votes.iter().filter(move |vote| vote.voter == voter).map(move |vote| (*to, vote.at))
-            },
-        )
+        let elections = self.votes.range((term, Server(0))..=(term, Server(u8::MAX)));
+        elections.filter_map(move |((_, candidate), votes)| {
+            let vote = votes.iter().find(|vote| vote.voter == voter)?;
+            Some((*candidate, vote.at))
+        })
     }
 
     /// Returns a candidate's first VoteRequest in a term.

@@ -58,9 +58,10 @@ impl ActiveRule {
         ActiveRule { info, scope, rule, groups: SortedMap::default(), tally: Tally::default() }
     }
 
-    /// Returns whether this record completes the rule's first violation.
+    /// Passes a record to the rule's state for the current group. Returns whether the record
+    /// completes the rule's first violation.
     fn observe(&mut self, cx: &Context, record: &Record, is_in_sequence: bool) -> bool {
-        if self.tally.failure.is_some() || !(is_in_sequence || self.rule.sees_repeats()) {
+        if self.tally.failure.is_some() || (!is_in_sequence && !self.rule.sees_repeats()) {
             return false;
         }
         let rule = match (cx.group, self.scope) {
@@ -115,14 +116,17 @@ impl Judge {
     /// Stops checking the events that code records only for the trace (K1 to K3), except for the
     /// rules in `required`. Recorded responses are still checked, because other rules rely on them.
     pub fn without_bookkeeping(mut self, required: &[&str]) -> Judge {
-        if let Some(active) = self
-            .active
-            .iter_mut()
-            .find(|active| active.info.id == "K3" && !required.contains(&"K3"))
+        if !required.contains(&"K3")
+            && let Some(active) = self.active.iter_mut().find(|active| active.info.id == "K3")
         {
             active.rule = crate::rules::handling::results_only();
         }
-        ["K1", "K2"].into_iter().filter(|id| !required.contains(id)).fold(self, Judge::without)
+        for id in ["K1", "K2"] {
+            if !required.contains(&id) {
+                self = self.without(id);
+            }
+        }
+        self
     }
 
     fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
@@ -177,7 +181,7 @@ impl Judge {
         let row = &rules_by_action[record.event.action() as usize];
 
         let mut first = None;
-        let is_ordinary = is_in_sequence && !cx.now.opens && record.clock.is_none();
+        let is_ordinary = is_in_sequence && !cx.begins_incarnation() && record.clock.is_none();
         if is_ordinary && cx.group.is_none() {
             // Nearly every record takes this path, which decides how fast the judge is.
             for &index in &row.ordinary {
@@ -191,7 +195,8 @@ impl Judge {
             }
         } else {
             for &index in &row.all {
-                if active[usize::from(index)].observe(cx, record, is_in_sequence) {
+                let is_violated = active[usize::from(index)].observe(cx, record, is_in_sequence);
+                if is_violated {
                     first = first.or(Some(index));
                 }
             }
@@ -233,7 +238,7 @@ impl Judge {
             active.finish(&mut self.cx, end);
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
-        Verdicts(verdicts, self.not_checked)
+        Verdicts { verdicts, not_checked: self.not_checked }
     }
 }
 
@@ -252,7 +257,10 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
         Verdict::Unknown(format!("the trace ends without RunEnd; {} up to that point", summarize()))
     } else if let Some(reason) = &tally.unknown {
         Verdict::Unknown(reason.clone())
-    } else if let Some(missing) = cx.gap().filter(|_| !active.rule.sees_repeats()) {
+    } else if let Some(missing) = cx.gap()
+        // Only the rule about the stamps themselves can be judged despite a gap.
+        && !active.rule.sees_repeats()
+    {
         Verdict::Unknown(format!(
             "the trace is incomplete ({missing}); {} in the remaining records",
             summarize()
@@ -264,6 +272,7 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     }
 }
 
+/// Lists the rules that need each kind of event.
 fn index_by_action(active: &[ActiveRule], cx: &Context) -> Vec<Readers> {
     // `Action::ALL` is in discriminant order, and `observe` uses the discriminants as indexes.
     let mut rows = vec![Readers::default(); Action::ALL.len()];

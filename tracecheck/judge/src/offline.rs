@@ -97,8 +97,8 @@ impl Offline {
         let mut verdicts = self.judge.finish(end);
         // A rule violation is more informative than the scenario's failure message.
         let is_explained = verdicts.failed().any(|violation| !is_design_rule(violation.rule.id));
-        if let Some(failed) = self.failed.filter(|_| !is_explained) {
-            verdicts.0.insert(0, (&SCENARIO, Verdict::Fail(failed)));
+        if !is_explained && let Some(failed) = self.failed {
+            verdicts.verdicts.insert(0, (&SCENARIO, Verdict::Fail(failed)));
         }
         (verdicts, self.violations)
     }

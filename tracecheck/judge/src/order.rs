@@ -8,6 +8,7 @@
 //! happens when a cause adds information about another node.
 
 use raftlab_types::sorted::{SortedMap, sort_short};
+use std::ops::RangeInclusive;
 use tracecheck_schema::{Node, Server, Stamp};
 
 #[doc(hidden)]
@@ -107,13 +108,27 @@ struct Chain {
     node: Node,
     /// Sorted by incarnation number. The last one is the current incarnation.
     incarnations: Vec<Incarnation>,
-    /// Missing records: (incarnation, first, last).
-    gaps: Vec<(u32, u64, u64)>,
+    gaps: Vec<Gap>,
     /// The current clock, by slot. The node's own entry is always the position and is not stored.
     now: Vec<u64>,
-    /// For each clock change: the position, and the offset of the new clock in `clocks`.
-    changes: Vec<(u64, usize)>,
+    changes: Vec<ClockChange>,
+    /// The clock after each change, one after the other.
     clocks: Vec<u64>,
+}
+
+/// Consecutive records that are missing from an incarnation.
+#[derive(Clone, Debug)]
+struct Gap {
+    inc: u32,
+    seqs: RangeInclusive<u64>,
+}
+
+/// A record whose cause advanced its node's clock.
+#[derive(Clone, Copy, Debug)]
+struct ClockChange {
+    position: u64,
+    /// The start of the new clock in [`Chain::clocks`].
+    offset: usize,
 }
 
 impl Chain {
@@ -130,25 +145,31 @@ impl Chain {
 
     /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if any.
     fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
-        let current = self.incarnations.last().copied();
-        let after = current.map_or(0, |incarnation| incarnation.number);
+        let previous = self.incarnations.last().copied();
+
+        // The record belongs to an incarnation that has already begun.
         if let Some(current) = self.incarnations.last_mut()
             && current.number >= at.inc
         {
             if current.number > at.inc || at.seq <= current.last {
                 return (false, Some(StampError::Repeated));
             }
-            let after = std::mem::replace(&mut current.last, at.seq);
-            return (false, self.note_gap(at, after));
+            let last_seq = std::mem::replace(&mut current.last, at.seq);
+            return (false, self.note_gap(at, last_seq));
         }
 
-        let base = current.map_or(0, |old| old.base.saturating_add(old.last));
+        // It begins a new one, whose positions follow those of the previous one.
+        let base = previous.map_or(0, |previous| previous.base.saturating_add(previous.last));
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
-        let skipped = at.inc != after.saturating_add(1);
-        (true, if skipped { Some(StampError::MissingIncarnation { after }) } else { gap })
+        let after = previous.map_or(0, |previous| previous.number);
+        if at.inc != after.saturating_add(1) {
+            return (true, Some(StampError::MissingIncarnation { after }));
+        }
+        (true, gap)
     }
 
+    /// Notes the records that are missing between sequence number `after` and the record `at`.
     fn note_gap(&mut self, at: Stamp, after: u64) -> Option<StampError> {
         if at.seq == after.saturating_add(1) {
             return None;
@@ -156,10 +177,11 @@ impl Chain {
         if at.seq == 0 {
             return Some(StampError::Repeated);
         }
-        self.gaps.push((at.inc, after + 1, at.seq - 1));
+        self.gaps.push(Gap { inc: at.inc, seqs: after + 1..=at.seq - 1 });
         Some(StampError::Gap { after })
     }
 
+    /// Returns a record's position, or `None` if it is missing or has not been added yet.
     fn position(&self, at: Stamp) -> Option<u64> {
         let incarnation = match self.incarnations.last() {
             Some(last) if last.number == at.inc => *last,
@@ -172,27 +194,27 @@ impl Chain {
             }
         };
 
-        let is_missing = || {
-            self.gaps
-                .iter()
-                .any(|&(inc, first, last)| inc == at.inc && (first..=last).contains(&at.seq))
-        };
-        let is_known =
-            at.seq >= 1 && at.seq <= incarnation.last && (self.gaps.is_empty() || !is_missing());
-        is_known.then(|| incarnation.base.saturating_add(at.seq))
+        if at.seq == 0
+            || at.seq > incarnation.last
+            || self.gaps.iter().any(|gap| gap.inc == at.inc && gap.seqs.contains(&at.seq))
+        {
+            return None;
+        }
+        Some(incarnation.base.saturating_add(at.seq))
     }
 
     /// Returns the clock at a position, by slot, without the node's own entry.
     fn clock_at(&self, position: u64) -> &[u64] {
-        let upto =
-            partition_point_near_end(self.changes.len(), |index| self.changes[index].0 <= position);
-        upto.checked_sub(1).map_or(&[], |index| self.clock_after(index))
+        let count = partition_point_near_end(self.changes.len(), |index| {
+            self.changes[index].position <= position
+        });
+        if count == 0 { &[] } else { self.clock_after(count - 1) }
     }
 
     /// Returns the clock after the change with this index.
     fn clock_after(&self, index: usize) -> &[u64] {
-        let end = self.changes.get(index + 1).map_or(self.clocks.len(), |&(_, next)| next);
-        &self.clocks[self.changes[index].1..end]
+        let end = self.changes.get(index + 1).map_or(self.clocks.len(), |next| next.offset);
+        &self.clocks[self.changes[index].offset..end]
     }
 
     /// Returns the first position at which the clock's entry for another node reaches `count`.
@@ -208,7 +230,7 @@ impl Chain {
                 low = middle + 1;
             }
         }
-        self.changes.get(low).map(|(position, _)| *position)
+        self.changes.get(low).map(|change| change.position)
     }
 }
 
@@ -223,7 +245,8 @@ pub(crate) fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> 
         if is_before(probe) {
             low = probe + 1;
         } else {
-            (high, step) = (probe, step * 2);
+            high = probe;
+            step *= 2;
         }
     }
     low
@@ -266,7 +289,8 @@ impl Order {
         let position = self.chains[to].position(at).unwrap_or(at.seq);
         let admission = Admission { position, opens, oddity: stamp_error, missing };
 
-        if let (Some(cause), None) = (cause, missing)
+        if let Some(cause) = cause
+            && missing.is_none()
             && stamp_error != Some(StampError::Repeated)
         {
             self.merge(to, position, cause);
@@ -281,14 +305,15 @@ impl Order {
 
         let mut now = std::mem::take(&mut self.chains[to].now);
         // If this chain has already seen the cause, it has also seen all that preceded it.
-        if raise(&mut now, from, seen) {
+        let is_news = raise(&mut now, from, seen);
+        if is_news {
             for (slot, &count) in self.chains[from].clock_at(seen).iter().enumerate() {
                 if slot != to && slot != from {
                     raise(&mut now, slot, count);
                 }
             }
             let chain = &mut self.chains[to];
-            chain.changes.push((position, chain.clocks.len()));
+            chain.changes.push(ClockChange { position, offset: chain.clocks.len() });
             chain.clocks.extend_from_slice(&now);
         }
         self.chains[to].now = now;

@@ -4,7 +4,7 @@
 use crate::wording::join_and;
 use tracecheck_schema::Server;
 
-/// A set of servers.
+/// A set of servers, with one bit for each of the 256 numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ServerSet([u64; 4]);
 
@@ -131,13 +131,10 @@ impl Configuration {
             let actual = voters.intersection(granted).count();
             let total = voters.count();
             let required = total / 2 + 1;
-            (actual < required).then_some(Shortfall {
-                actual,
-                required,
-                total,
-                voters: *voters,
-                half,
-            })
+            if actual >= required {
+                return None;
+            }
+            Some(Shortfall { actual, required, total, voters: *voters, half })
         };
 
         if !self.is_joint() {

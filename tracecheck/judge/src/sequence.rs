@@ -17,12 +17,14 @@ pub struct Sequencer<T> {
     waiting: SortedMap<Stamp, Vec<Node>>,
 }
 
+/// One node's records.
 #[derive(Debug)]
 struct Stream<T> {
     /// The sequence number of the last record released for each incarnation.
     released: SortedMap<u32, u64>,
     /// The sequence number of the last record received for each incarnation.
     received: SortedMap<u32, u64>,
+    /// The records that are held back, oldest first.
     held: VecDeque<(T, Record)>,
 }
 
@@ -85,14 +87,15 @@ impl<T> Sequencer<T> {
     /// Picks a node whose next record will be released without its cause. Prefers a record whose
     /// cause is not itself held back, so that causal order is preserved wherever possible.
     fn first_held(&self) -> Option<Node> {
-        let first_cause_of =
-            |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
-        let mut waiting = self.nodes.iter().filter(|(_, stream)| !stream.held.is_empty());
-        let first_node = waiting.clone().next().map(|(node, _)| *node);
-        waiting
-            .find(|(_, stream)| !first_cause_of(stream).is_some_and(|cause| self.is_held(cause)))
-            .map(|(node, _)| *node)
-            .or(first_node)
+        let mut fallback = None;
+        for (node, stream) in self.nodes.iter() {
+            let Some((_, record)) = stream.held.front() else { continue };
+            if !record.cause.is_some_and(|cause| self.is_held(cause)) {
+                return Some(*node);
+            }
+            fallback.get_or_insert(*node);
+        }
+        fallback
     }
 
     fn stream(&mut self, node: Node) -> &mut Stream<T> {
@@ -127,11 +130,16 @@ impl<T> Sequencer<T> {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        // The cause itself may be missing from the file, but no earlier record can arrive after
-        // this point.
+
+        // Also wake the nodes that wait for an earlier record of this incarnation. It is missing
+        // from the file, and can no longer arrive.
         let causes: Vec<Stamp> =
             self.waiting.range(Stamp { seq: 0, ..at }..=at).map(|(cause, _)| *cause).collect();
-        causes.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
+        let mut ready = Vec::new();
+        for cause in causes {
+            ready.extend(self.waiting.remove(&cause).unwrap_or_default());
+        }
+        ready
     }
 
     /// Releases the next record of a node, with or without its cause.

@@ -72,28 +72,31 @@ pub struct NotChecked {
 
 /// The verdicts of one run, in catalogue order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdicts(pub(crate) Vec<(&'static RuleInfo, Verdict)>, pub(crate) Vec<NotChecked>);
+pub struct Verdicts {
+    pub(crate) verdicts: Vec<(&'static RuleInfo, Verdict)>,
+    pub(crate) not_checked: Vec<NotChecked>,
+}
 
 impl Verdicts {
     /// Adds the verdict on a [custom](RuleInfo::custom) rule.
     pub fn push(&mut self, rule: &'static RuleInfo, verdict: Verdict) {
-        self.0.push((rule, verdict));
+        self.verdicts.push((rule, verdict));
     }
 
     /// Removes the verdicts that `keep` rejects.
     pub fn retain(&mut self, mut keep: impl FnMut(&RuleInfo, &Verdict) -> bool) {
-        self.0.retain(|(info, verdict)| keep(info, verdict));
+        self.verdicts.retain(|(info, verdict)| keep(info, verdict));
     }
 
     /// Iterates over the judged rules and their verdicts, in catalogue order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static RuleInfo, &Verdict)> {
-        self.0.iter().map(|(info, verdict)| (*info, verdict))
+        self.verdicts.iter().map(|(info, verdict)| (*info, verdict))
     }
 
     /// Returns the rules that have no verdict, because the trace is from another recorder that does
     /// not write the events they need.
     pub fn not_checked(&self) -> &[NotChecked] {
-        &self.1
+        &self.not_checked
     }
 
     /// Returns the verdict on one rule, or `None` if the rule was not judged.
@@ -103,7 +106,7 @@ impl Verdicts {
 
     /// Iterates over the violations, in catalogue order.
     pub fn failed(&self) -> impl Iterator<Item = &Violation> {
-        self.0.iter().filter_map(|(_, verdict)| match verdict {
+        self.verdicts.iter().filter_map(|(_, verdict)| match verdict {
             Verdict::Fail(violation) => Some(violation),
             _ => None,
         })

@@ -56,6 +56,11 @@ pub fn join_or(parts: &[String]) -> String {
     join_with(parts, "or")
 }
 
+/// Formats a list to follow a count: ` (a and b)`, or nothing if it is empty.
+pub(crate) fn in_parentheses(parts: &[String]) -> String {
+    if parts.is_empty() { String::new() } else { format!(" ({})", join_and(parts)) }
+}
+
 fn join_with(parts: &[String], conjunction: &str) -> String {
     match parts {
         [] => String::new(),
@@ -76,31 +81,29 @@ pub fn escape_control(text: &str) -> String {
 /// Formats two outcomes for comparison. Long values are reduced to the part around the first
 /// difference.
 pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
-    /// The number of characters shown before the first difference, and the number shown from that
-    /// point on.
-    const DIFF_CONTEXT_CHARS: (usize, usize) = (12, 48);
+    /// The number of characters shown before the first difference.
+    const CHARS_BEFORE: usize = 12;
+    /// The number of characters shown from the first difference on.
+    const CHARS_AFTER: usize = 48;
 
     let (KvOutcome::Value { value: first }, KvOutcome::Value { value: second }) = (a, b) else {
         return (a.to_string(), b.to_string());
     };
-    if first.chars().count().max(second.chars().count())
-        <= DIFF_CONTEXT_CHARS.0 + DIFF_CONTEXT_CHARS.1
-    {
+    if first.chars().count().max(second.chars().count()) <= CHARS_BEFORE + CHARS_AFTER {
         return (a.to_string(), b.to_string());
     }
 
     let common_len =
         first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
-    let start = common_len.saturating_sub(DIFF_CONTEXT_CHARS.0);
+    let start = common_len.saturating_sub(CHARS_BEFORE);
+    let end = common_len + CHARS_AFTER;
+    (excerpt(first, start, end), excerpt(second, start, end))
+}
 
-    let excerpt = |value: &str| {
-        let excerpt: String =
-            value.chars().skip(start).take(common_len - start + DIFF_CONTEXT_CHARS.1).collect();
-        let before = if start > 0 { "… " } else { "" };
-        let after =
-            if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
-        format!("{before}{excerpt:?}{after}")
-    };
-
-    (excerpt(first), excerpt(second))
+/// Quotes the characters `start..end` of a value, with an ellipsis on each side that was cut.
+fn excerpt(value: &str, start: usize, end: usize) -> String {
+    let excerpt: String = value.chars().skip(start).take(end - start).collect();
+    let before = if start > 0 { "… " } else { "" };
+    let after = if value.chars().count() > end { " …" } else { "" };
+    format!("{before}{excerpt:?}{after}")
 }

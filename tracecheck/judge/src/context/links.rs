@@ -22,7 +22,8 @@ pub(crate) struct Request {
     term: Term,
     /// The leader's commit index.
     pub(crate) commit: Index,
-    prev: (Index, Term),
+    prev_index: Index,
+    prev_term: Term,
     /// The index and term of the last entry of each term.
     terms: Vec<(Index, Term)>,
 }
@@ -30,27 +31,31 @@ pub(crate) struct Request {
 impl Request {
     pub(crate) fn new(
         at: Stamp,
-        (term, commit): (Term, Index),
-        prev: (Index, Term),
+        term: Term,
+        commit: Index,
+        prev_index: Index,
+        prev_term: Term,
         entries: &[EntryId],
     ) -> Request {
-        let terms = last_of_each_term(prev.0, entries, |EntryId(_, term, _)| *term).collect();
-        Request { at, term, commit, prev, terms }
+        let terms = last_of_each_term(prev_index, entries, |EntryId(_, term, _)| *term).collect();
+        Request { at, term, commit, prev_index, prev_term, terms }
     }
 
-    /// Returns the last index that the request covers, or 0 for a plain heartbeat.
+    /// Returns the last index that the request covers. Without entries, that is its prevLogIndex.
     pub(crate) fn last(&self) -> Index {
-        self.terms.last().map_or(self.prev.0, |(index, _)| *index)
+        self.terms.last().map_or(self.prev_index, |(index, _)| *index)
     }
 
     /// Returns the term of the request's entry at an index.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
-        if index == self.prev.0 {
-            return Some(self.prev.1);
+        if index < self.prev_index {
+            return None;
         }
-        let run =
-            self.terms.iter().find(|(last, _)| index <= *last).filter(|_| index > self.prev.0)?;
-        Some(run.1)
+        if index == self.prev_index {
+            return Some(self.prev_term);
+        }
+        let (_, term) = self.terms.iter().find(|(last, _)| index <= *last)?;
+        Some(*term)
     }
 }
 
@@ -64,6 +69,14 @@ pub(crate) enum RequestLookup<'a> {
     Unrecorded,
 }
 
+/// A request that has been sent.
+#[derive(Clone, Debug)]
+struct SentRequest {
+    /// The incarnation and the sequence number of its Send.
+    key: (u32, u64),
+    request: Request,
+}
+
 /// The messages from one server to another.
 #[derive(Clone, Debug, Default)]
 struct Link {
@@ -71,8 +84,8 @@ struct Link {
     inc: u32,
     /// Messages that have been created but not yet sent.
     unsent: VecDeque<Request>,
-    /// Sent messages, each with the incarnation and sequence number of its Send.
-    sent: VecDeque<((u32, u64), Request)>,
+    /// Sent messages, oldest first.
+    sent: VecDeque<SentRequest>,
     /// Whether any older message has been evicted.
     has_evicted: bool,
 }
@@ -110,7 +123,7 @@ impl Links {
         }
         let Some(request) = link.unsent.pop_front() else { return };
 
-        link.sent.push_back(((at.inc, at.seq), request));
+        link.sent.push_back(SentRequest { key: (at.inc, at.seq), request });
         if link.sent.len() > MAX_SENT_PER_LINK {
             link.sent.pop_front();
             link.has_evicted = true;
@@ -123,9 +136,9 @@ impl Links {
             return RequestLookup::Unrecorded;
         };
         let key = (cause.inc, cause.seq);
-        let index = partition_point_near_end(link.sent.len(), |index| link.sent[index].0 < key);
+        let index = partition_point_near_end(link.sent.len(), |index| link.sent[index].key < key);
         match link.sent.get(index) {
-            Some((sent, request)) if *sent == key => RequestLookup::Request(request),
+            Some(sent) if sent.key == key => RequestLookup::Request(&sent.request),
             _ if index == 0 && link.has_evicted => RequestLookup::Forgotten,
             _ => RequestLookup::Unrecorded,
         }

@@ -61,15 +61,18 @@ pub(crate) struct Log {
 impl Log {
     /// Creates a log in which only the last entry is known.
     pub(crate) fn unknown(last_index: Index, last_term: Term) -> Log {
-        let base_term = Some(last_term).filter(|_| last_index > 0);
+        let base_term = if last_index > 0 { Some(last_term) } else { None };
         Log { base: last_index, base_term, unknown: last_index, ..Log::default() }
     }
 
     /// Creates a log from a snapshot (index 0 if there is none) and the entries after it.
     pub(crate) fn restored(snapshot: (Index, Term), entries: &[EntryId]) -> Log {
-        let base =
-            entries.first().map_or(snapshot.0, |EntryId(first, _, _)| first.saturating_sub(1));
-        let base_term = Some(snapshot.1).filter(|_| base == snapshot.0);
+        let (snapshot_index, snapshot_term) = snapshot;
+        let base = match entries.first() {
+            Some(EntryId(first_index, ..)) => first_index.saturating_sub(1),
+            None => snapshot_index,
+        };
+        let base_term = if base == snapshot_index { Some(snapshot_term) } else { None };
         Log {
             snapshot,
             base,
@@ -77,6 +80,13 @@ impl Log {
             unknown: 0,
             slots: entries.iter().map(Slot::from).collect(),
         }
+    }
+
+    /// Returns the last index that the snapshot covers, or 0 if there is no snapshot.
+    #[inline]
+    pub(crate) fn snapshot_index(&self) -> Index {
+        let (index, _) = self.snapshot;
+        index
     }
 
     /// Returns the last index.
@@ -95,7 +105,7 @@ impl Log {
             let slot = offset.and_then(|offset| self.slots.get(offset));
             return slot.map_or(EntryLookup::PastEnd, |slot| EntryLookup::Entry(*slot));
         }
-        if index > self.snapshot.0 && index <= self.unknown {
+        if index > self.snapshot_index() && index <= self.unknown {
             EntryLookup::Unknown
         } else {
             EntryLookup::Covered
@@ -107,19 +117,24 @@ impl Log {
         &self,
         entries: &'a SortedMap<(Index, Term), T>,
     ) -> Option<(Index, &'a T)> {
-        let mut entries = entries.iter().rev();
-        entries
-            .find(|((index, term), _)| matches!(self.at(*index), EntryLookup::Entry(slot) if slot.term == *term))
-            .map(|((index, _), entry)| (*index, entry))
+        for ((index, term), value) in entries.iter().rev() {
+            if let EntryLookup::Entry(slot) = self.at(*index)
+                && slot.term == *term
+            {
+                return Some((*index, value));
+            }
+        }
+        None
     }
 
     /// Returns the term at an index, if known. The term at index 0 is 0.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
+        let (snapshot_index, snapshot_term) = self.snapshot;
         match self.at(index) {
             EntryLookup::Entry(slot) => Some(slot.term),
             EntryLookup::PastEnd => None,
             _ if index == 0 => Some(0),
-            _ if index == self.snapshot.0 => Some(self.snapshot.1),
+            _ if index == snapshot_index => Some(snapshot_term),
             _ if index == self.base => self.base_term,
             _ => None,
         }
@@ -132,7 +147,7 @@ impl Log {
 
     /// Returns the index up to which the entries are unknown, or 0 if all are known.
     pub(crate) fn unknown_upto(&self) -> Index {
-        if self.unknown > self.snapshot.0 { self.unknown } else { 0 }
+        if self.unknown > self.snapshot_index() { self.unknown } else { 0 }
     }
 
     /// Describes the missing record if some entries are unknown.
@@ -165,11 +180,13 @@ impl Log {
                 slots: Vec::new(),
             };
         } else if prev_index < self.base {
+            // The write starts before the first known entry, so it replaces all of them.
             self.base_term = self.term_at(prev_index);
             self.base = prev_index;
             self.unknown = self.unknown.min(prev_index);
             replaced = std::mem::take(&mut self.slots);
         } else if prev_index < self.last() {
+            // The write replaces the end of the log.
             let count = usize::try_from(prev_index - self.base).unwrap_or(usize::MAX);
             replaced = self.slots.split_off(count.min(self.slots.len()));
         }
@@ -181,7 +198,7 @@ impl Log {
     /// Installs a snapshot. Later entries remain if the log matches the snapshot; otherwise, all
     /// entries are removed.
     pub(crate) fn install(&mut self, index: Index, term: Term) {
-        if index < self.snapshot.0 {
+        if index < self.snapshot_index() {
             return;
         }
         let matches = self.term_at(index) == Some(term);

@@ -81,36 +81,44 @@ impl Members {
             return;
         }
 
-        let find_in_snapshot = || {
-            let from_snapshot =
-                self.entries.get(&log.snapshot).map(|members| (log.snapshot.0, members));
-            let find_committed = || self.committed.range(..=log.snapshot.0).next_back();
-            from_snapshot.or_else(|| {
-                find_committed()
-                    .and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
-            })
-        };
-
-        let latest = log.latest(&self.entries).or_else(find_in_snapshot);
-        let latest = latest.unwrap_or((0, &self.initial.configuration));
-        let current = self.configuration_of(server);
-        if latest == current {
+        // Find the latest configuration: in the entries, in the snapshot, or else the initial one.
+        let (latest_index, latest) = log
+            .latest(&self.entries)
+            .or_else(|| self.find_in_snapshot(log))
+            .unwrap_or((0, &self.initial.configuration));
+        let (current_index, current) = self.configuration_of(server);
+        if latest_index == current_index && latest == current {
             return;
         }
-        let current_index = current.0;
+        let latest = Period { since: position, index: latest_index, configuration: latest.clone() };
 
-        // One write may contain several configurations, and each of them has applied in turn.
-        let earlier = self.entries.iter().filter(|((index, term), _)| {
-            current_index < *index && *index < latest.0 && log.term_at(*index) == Some(*term)
-        });
-        let earlier = earlier.map(|((index, _), configuration)| (*index, configuration));
         let periods = &mut self.servers.get_mut(server).periods;
         if periods.is_empty() {
             periods.push(self.initial.clone());
         }
-        for (index, configuration) in earlier.chain([latest]) {
-            periods.push(Period { since: position, index, configuration: configuration.clone() });
+
+        // Add the configurations in between. One write may contain several, and each of them has
+        // applied in turn.
+        for &((index, term), ref configuration) in self.entries.iter() {
+            if current_index < index && index < latest_index && log.term_at(index) == Some(term) {
+                periods.push(Period {
+                    since: position,
+                    index,
+                    configuration: configuration.clone(),
+                });
+            }
         }
+        periods.push(latest);
+    }
+
+    /// Returns the configuration in a log's snapshot, with its index. If the server did not record
+    /// it, it is the last committed one that the snapshot covers.
+    fn find_in_snapshot(&self, log: &Log) -> Option<(Index, &Configuration)> {
+        if let Some(configuration) = self.entries.get(&log.snapshot) {
+            return Some((log.snapshot_index(), configuration));
+        }
+        let &(index, term) = self.committed.range(..=log.snapshot_index()).next_back()?;
+        Some((index, self.entries.get(&(index, term))?))
     }
 
     /// Whether the last record changed the configuration stored in an existing entry. Configuration
@@ -160,7 +168,7 @@ impl Members {
     }
 
     /// Whether the configuration's entry has not been replaced in this log.
-    pub(crate) fn is_kept(&self, period: &Period, log: &Log) -> bool {
+    pub(crate) fn is_in_log(&self, period: &Period, log: &Log) -> bool {
         let Period { index, configuration, .. } = period;
         let is_same = |term| self.entries.get(&(*index, term)) == Some(configuration);
         *index == 0 || log.term_at(*index).is_none_or(is_same)
@@ -183,7 +191,8 @@ impl Members {
 
     /// Whether `voter` is a voter in the configuration of `server`.
     pub(crate) fn is_voter(&self, server: Server, voter: Server) -> bool {
-        self.configuration_of(server).1.is_voter(voter)
+        let (_, configuration) = self.configuration_of(server);
+        configuration.is_voter(voter)
     }
 
     /// Returns how far `holders` fall short of the quorum that a leader needs to commit the entry
@@ -198,12 +207,18 @@ impl Members {
         index: Index,
         holders: &ServerSet,
     ) -> Option<Shortfall> {
+        // Try the last configuration at or before the entry.
         let used = self.used_in_step(leader);
-        let first = used.iter().rposition(|period| period.index <= index).unwrap_or(0);
-        let shortfall = used[first].configuration.shortfall(holders)?;
-        match used.get(first + 1).filter(|_| used[first].index < index) {
-            Some(next) => next.configuration.shortfall(holders).and(Some(shortfall)),
-            None => Some(shortfall),
+        let current = used.iter().rposition(|period| period.index <= index).unwrap_or(0);
+        let shortfall = used[current].configuration.shortfall(holders)?;
+
+        // Try the next one, unless the entry is the configuration that had to be committed first.
+        if used[current].index < index
+            && let Some(next) = used.get(current + 1)
+            && next.configuration.shortfall(holders).is_none()
+        {
+            return None;
         }
+        Some(shortfall)
     }
 }

@@ -35,7 +35,7 @@ impl<T: Default> PerServer<T> {
     }
 
     /// Iterates over all servers up to the highest-numbered one that has a value.
-    pub(crate) fn servers(&self) -> impl Iterator<Item = Server> {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = Server> + use<T> {
         (0..self.0.len()).filter_map(|number| u8::try_from(number).ok().map(Server))
     }
 }

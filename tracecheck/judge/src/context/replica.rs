@@ -62,7 +62,7 @@ impl Image {
     }
 
     fn summary(&self) -> Summary {
-        Summary { vote: self.vote, last: self.log.end(), snapshot: self.log.snapshot.0 }
+        Summary { vote: self.vote, last: self.log.end(), snapshot: self.log.snapshot_index() }
     }
 }
 
@@ -121,14 +121,16 @@ pub(crate) struct EntryCopy {
     pub(crate) since: Moment,
 }
 
-/// An AppendConfirm whose message has not been sent.
+/// A follower's statement to the leader `to` that their logs match up to `index`.
 #[derive(Clone, Copy, Debug)]
-struct UnsentConfirmation {
-    to: Server,
-    term: Term,
-    index: Index,
+pub(crate) struct Acknowledgement {
+    pub(crate) to: Server,
+    pub(crate) term: Term,
+    pub(crate) index: Index,
     /// The term of the entry at `index`, if known.
-    entry_term: Option<Term>,
+    pub(crate) entry_term: Option<Term>,
+    /// The leaderCommit of the request that it answers; 0 if the request is unknown.
+    pub(crate) leader_commit: Index,
 }
 
 /// What a server has learned from a term's leader through accepted messages.
@@ -148,9 +150,9 @@ pub(crate) struct Replica {
     pub(crate) written: Image,
     /// Entries that were overwritten during the current step.
     pub(crate) replaced: Option<ReplacedEntries>,
-    /// The index of the snapshot written during the current step, and whether the log contained the
+    /// The index of the snapshot written during the current step, if the log contained the
     /// snapshot's last entry.
-    pub(crate) snapshot_fits: Option<(Index, bool)>,
+    pub(crate) matching_snapshot: Option<Index>,
     /// The disk as the previous incarnation left it.
     pub(crate) old_disk: Option<Box<OldDisk>>,
     /// What is known to be on disk. Used only with real disks.
@@ -161,7 +163,8 @@ pub(crate) struct Replica {
     has_real_disk: bool,
     pending: VecDeque<Pending>,
     copies: SortedMap<Term, VecDeque<EntryCopy>>,
-    unsent_confirms: VecDeque<UnsentConfirmation>,
+    /// The AppendConfirms whose messages have not been sent, oldest first.
+    unsent_confirms: VecDeque<Acknowledgement>,
     /// What this incarnation has learned from its last leader.
     pub(crate) leader_updates: LeaderUpdates,
     /// The term of the last entry covered by the most recently sent acknowledgement.
@@ -188,17 +191,20 @@ impl Replica {
         at: Stamp,
         is_first: bool,
     ) {
+        // Keep the previous incarnation's disk, so that L9 can compare it with the restored one.
         let image = std::mem::take(&mut self.disk);
         let pending = std::mem::take(&mut self.pending);
         let old_disk = OldDisk { image, at: self.disk_at, pending, is_known: self.is_disk_known };
-        self.old_disk = (!is_first).then(|| Box::new(old_disk));
+        self.old_disk = if is_first { None } else { Some(Box::new(old_disk)) };
 
+        // The state shows only the vote and the end of the log.
         self.written = state.map_or_else(Image::default, |state| Image {
             vote: (state.term, state.voted_for),
             log: Log::unknown(state.last_index, state.last_term),
         });
-        (self.has_real_disk, self.is_disk_known, self.disk_at) =
-            (real_disks, state.is_some(), Some(at));
+        self.has_real_disk = real_disks;
+        self.is_disk_known = state.is_some();
+        self.disk_at = Some(at);
         self.disk = if real_disks { self.written.clone() } else { Image::default() };
 
         self.replaced = None;
@@ -208,20 +214,25 @@ impl Replica {
 
     /// Sets the contents of the disk from a `Restored` record.
     pub(crate) fn restore(&mut self, image: Image, now: Moment) {
+        // The server has a copy of the snapshot's last entry, and of each entry after it.
+        let (snapshot_index, snapshot_term) = image.log.snapshot;
+        self.note_entry(snapshot_term, snapshot_index, now);
         let base = image.log.base();
-        let entries = last_of_each_term(base, image.log.after(base), |slot| slot.term);
-        let terms: Vec<(Index, Term)> = [image.log.snapshot].into_iter().chain(entries).collect();
-        for (index, term) in terms {
+        for (index, term) in last_of_each_term(base, image.log.after(base), |slot| slot.term) {
             self.note_entry(term, index, now);
         }
+
         self.disk = if self.has_real_disk { image.clone() } else { Image::default() };
-        (self.written, self.is_disk_known, self.disk_at) = (image, true, Some(now.at));
+        self.written = image;
+        self.is_disk_known = true;
+        self.disk_at = Some(now.at);
     }
 
     /// Adds a write that was handed to storage.
     pub(crate) fn write(&mut self, write: Write, now: Moment) {
         if let Write::Snapshot { index, term } = write {
-            self.snapshot_fits = Some((index, self.term_before_step(index) == Some(term)));
+            let log_matches = self.term_before_step(index) == Some(term);
+            self.matching_snapshot = if log_matches { Some(index) } else { None };
         }
 
         let slots = self.written.apply(&write);
@@ -249,7 +260,8 @@ impl Replica {
 
     /// Begins a new step.
     pub(crate) fn begin_step(&mut self) {
-        (self.replaced, self.snapshot_fits) = (None, None);
+        self.replaced = None;
+        self.matching_snapshot = None;
     }
 
     /// Updates the disk from a `Durable` record by applying the longest prefix of the pending
@@ -257,24 +269,22 @@ impl Replica {
     pub(crate) fn synced(
         &mut self,
         vote: TermAndVote,
-        last: (Index, Term),
+        (last_index, last_term): (Index, Term),
         snapshot: Index,
         now: Moment,
     ) {
-        let summary = Summary { vote, last: (last.0, Some(last.1)), snapshot };
-        let count = |predicate: &dyn Fn(&Summary) -> bool| {
-            let position = self.pending.iter().rposition(|write| predicate(&write.after));
-            position.map(|index| index + 1).or_else(|| predicate(&self.disk.summary()).then_some(0))
-        };
-        let exact_match = count(&|after| after.vote == vote && after.has_same_log(&summary));
-
         self.disk_at = Some(now.at);
-        // Fall back to matching the log alone. The vote is taken from the record either way.
-        let Some(count) = exact_match.or_else(|| count(&|after| after.has_same_log(&summary)))
-        else {
+
+        // Count the synced writes. If no prefix has both the vote and the log, match the log alone.
+        // The vote is taken from the record either way.
+        let summary = Summary { vote, last: (last_index, Some(last_term)), snapshot };
+        let count = self
+            .longest_pending_prefix(|disk| disk.vote == vote && disk.has_same_log(&summary))
+            .or_else(|| self.longest_pending_prefix(|disk| disk.has_same_log(&summary)));
+        let Some(count) = count else {
             // No prefix explains the record, so only the vote and the end of the log are known.
             self.pending.clear();
-            self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
+            self.disk = Image { vote, log: Log::unknown(last_index, last_term) };
             self.is_disk_known = false;
             return;
         };
@@ -286,6 +296,16 @@ impl Replica {
             }
         }
         self.disk.vote = vote;
+    }
+
+    /// Returns the length of the longest prefix of the pending writes after which the disk
+    /// satisfies `is_match`. The prefix may be empty.
+    fn longest_pending_prefix(&self, is_match: impl Fn(&Summary) -> bool) -> Option<usize> {
+        match self.pending.iter().rposition(|write| is_match(&write.after)) {
+            Some(last) => Some(last + 1),
+            None if is_match(&self.disk.summary()) => Some(0),
+            None => None,
+        }
     }
 
     /// Returns the first write that matches `is_match` and is not yet known to be durable.
@@ -334,25 +354,17 @@ impl Replica {
         }
     }
 
-    /// Records that the server acknowledged its log up to `index`. The request carried this
-    /// leaderCommit and gave `reported_term` as the term of the entry at `index`. The reply is sent
-    /// later.
-    pub(crate) fn confirm(
-        &mut self,
-        to: Server,
-        (term, commit): (Term, Index),
-        (index, reported_term): (Index, Option<Term>),
-    ) {
-        if self.leader_updates.term != term {
-            self.leader_updates = LeaderUpdates { term, ..LeaderUpdates::default() };
+    /// Records an AppendConfirm. Its reply is sent later.
+    pub(crate) fn confirm(&mut self, ack: Acknowledgement) {
+        if self.leader_updates.term != ack.term {
+            self.leader_updates = LeaderUpdates { term: ack.term, ..LeaderUpdates::default() };
         }
+        self.leader_updates.match_index = self.leader_updates.match_index.max(ack.index);
+        self.leader_updates.commit = self.leader_updates.commit.max(ack.leader_commit);
 
-        self.leader_updates.match_index = self.leader_updates.match_index.max(index);
-        self.leader_updates.commit = self.leader_updates.commit.max(commit);
-
-        if index > 0 {
-            let entry_term = reported_term.or_else(|| self.written.log.term_at(index));
-            self.unsent_confirms.push_back(UnsentConfirmation { to, term, index, entry_term });
+        if ack.index > 0 {
+            let entry_term = ack.entry_term.or_else(|| self.written.log.term_at(ack.index));
+            self.unsent_confirms.push_back(Acknowledgement { entry_term, ..ack });
             if self.unsent_confirms.len() > MAX_UNSENT_CONFIRMS {
                 self.unsent_confirms.pop_front();
             }
@@ -362,15 +374,20 @@ impl Replica {
     /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server
     /// were discarded.
     pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
-        let position = self
-            .unsent_confirms
-            .iter()
-            .position(|confirm| (confirm.to, confirm.term, confirm.index) == (to, term, index));
-        self.confirmed_term = position.and_then(|index| self.unsent_confirms[index].entry_term);
-        let mut index = 0;
-        self.unsent_confirms.retain(|confirm| {
-            index += 1;
-            confirm.to != to || position.is_none_or(|matched| index > matched + 1)
-        });
+        let is_sent =
+            |ack: &Acknowledgement| ack.to == to && ack.term == term && ack.index == index;
+        let Some(sent) = self.unsent_confirms.iter().position(is_sent) else {
+            self.confirmed_term = None;
+            return;
+        };
+        self.confirmed_term = self.unsent_confirms[sent].entry_term;
+
+        // Remove it and the earlier ones to that server, starting at the back so that the
+        // remaining positions stay valid.
+        for position in (0..=sent).rev() {
+            if self.unsent_confirms[position].to == to {
+                self.unsent_confirms.remove(position);
+            }
+        }
     }
 }

@@ -68,7 +68,9 @@ impl ServerView {
     pub(super) fn observe(&mut self, record: &Record) -> bool {
         let begins_step = self.begin_step(record);
         let at = record.at;
-        self.answered = self.answered.filter(|_| !begins_step);
+        if begins_step {
+            self.answered = None;
+        }
         if record.cause.is_some() || matches!(record.event, Event::Logged { .. }) {
             self.last_arrival = Some(at);
         }
@@ -92,7 +94,10 @@ impl ServerView {
                 self.synced = true;
             }
             Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
-            Event::CoordFail { .. } => (self.timeout, self.last_leader_contact) = (Some(at), None),
+            Event::CoordFail { .. } => {
+                self.timeout = Some(at);
+                self.last_leader_contact = None;
+            }
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. }
                 if self
                     .last_leader_contact

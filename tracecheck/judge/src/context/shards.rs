@@ -77,9 +77,14 @@ pub struct Transition {
 }
 
 impl Transition {
+    /// Returns the status before the current record.
+    pub(crate) fn old_status(&self) -> ShardStatus {
+        self.before.map_or(ShardStatus::Absent, |before| before.holding.status)
+    }
+
     /// Returns the status before and after.
     pub fn statuses(&self) -> (ShardStatus, ShardStatus) {
-        (self.before.map_or(ShardStatus::Absent, |before| before.holding.status), self.after.status)
+        (self.old_status(), self.after.status)
     }
 }
 
@@ -143,10 +148,8 @@ impl Shards {
                     earlier,
                 };
 
-                if self.begin_entry(server, group, *index, kind)
-                    && outcome.is_ok()
-                    && !call.is_get()
-                {
+                let is_first = self.begin_entry(server, group, *index, kind);
+                if is_first && outcome.is_ok() && !call.is_get() {
                     self.executions.entry(*op).or_insert_with(|| Execution {
                         group,
                         at,
@@ -155,14 +158,13 @@ impl Shards {
                 }
             }
             Event::ShardCommand { index, from, config, step, reply, .. } => {
-                let step = step.clone();
-                let reply = reply.clone();
-                self.begin_entry(
-                    server,
-                    group,
-                    *index,
-                    EntryKind::Command { from: *from, config: *config, step, reply },
-                );
+                let kind = EntryKind::Command {
+                    from: *from,
+                    config: *config,
+                    step: step.clone(),
+                    reply: reply.clone(),
+                };
+                self.begin_entry(server, group, *index, kind);
             }
             Event::ShardState { index, shard, holding }
                 if self
@@ -173,7 +175,9 @@ impl Shards {
             }
             Event::ShardsRestored { index, shards } => {
                 *self.entries.get_mut(server) = None;
-                *self.restores.get_mut(server) = Some((*index, at)).filter(|_| *index > 0);
+                *self.restores.get_mut(server) = if *index > 0 { Some((*index, at)) } else { None };
+                // Index 0 is a start without a snapshot. The group's first one defines its initial
+                // shards.
                 if *index == 0 && self.latest(group, 0).is_none() {
                     for shard in 0..SHARDS {
                         self.add_version(group, shard, 0, find(shards, shard), at);
@@ -184,7 +188,7 @@ impl Shards {
         }
     }
 
-    /// Returns whether this is the group's first execution of the entry.
+    /// Notes that a server executes an entry. Returns whether it is the first in its group.
     fn begin_entry(
         &mut self,
         server: Server,

@@ -17,45 +17,129 @@ const MAX_COMPLETE_ROWS: usize = 12;
 const MAX_ROWS: usize = 40;
 /// The minimum width of the bars.
 const MIN_BAR_WIDTH: usize = 20;
+/// The maximum width of the bars.
+const MAX_BAR_WIDTH: usize = 60;
+/// The width that the call and the result together get even if the lines become too long.
+const MIN_TEXT_WIDTH: usize = 16;
+/// The maximum number of operations or values that a sentence lists.
+const MAX_LISTED: usize = 3;
+/// The space after each column. The mark before the first column is as wide.
+const GAP: &str = "  ";
+
+/// The text columns of the table: an operation's cells, or their widths.
+struct Columns<T> {
+    client: T,
+    call: T,
+    answer: T,
+    lines: T,
+}
+
+impl Columns<String> {
+    fn new(operation: &Operation) -> Self {
+        let answer = match &operation.outcome {
+            KvOutcome::Value { value } => quote(value),
+            other => other.to_string(),
+        };
+        let lines = match (operation.invoked_at, operation.returned_at) {
+            (0, _) => String::new(),
+            (from, 0) => format!("line {from}"),
+            (from, to) => format!("lines {from}-{to}"),
+        };
+        let client = format!("c{}", operation.client);
+        Columns { client, call: format_call(&operation.call), answer, lines }
+    }
+}
+
+impl<T> Columns<T> {
+    fn all(&self) -> [&T; 4] {
+        [&self.client, &self.call, &self.answer, &self.lines]
+    }
+}
+
+/// A row of the table.
+struct Row<'a> {
+    operation: &'a Operation,
+    /// Whether the operation belongs to the smallest conflicting set.
+    is_needed: bool,
+    cells: Columns<String>,
+}
+
+/// Divides a line of `width` cells. Returns the widths of the text columns, and that of the bars.
+fn layout(rows: &[Row<'_>], width: usize) -> (Columns<usize>, usize) {
+    // Start with the widest cell of each column. Empty columns take no space.
+    let mut widths = Columns { client: 0, call: 0, answer: 0, lines: 0 };
+    for row in rows {
+        widths.client = widths.client.max(cells::width(&row.cells.client));
+        widths.call = widths.call.max(cells::width(&row.cells.call));
+        widths.answer = widths.answer.max(cells::width(&row.cells.answer));
+        widths.lines = widths.lines.max(cells::width(&row.cells.lines));
+    }
+    let column_count = widths.all().into_iter().filter(|width| **width > 0).count();
+    let fixed = widths.client + widths.lines + (column_count + 1) * GAP.len();
+
+    // If the lines are too long, the call and the result share the space left by the other columns.
+    // The result may take a third of it, or whatever the call does not need.
+    let available = width.saturating_sub(fixed + MIN_BAR_WIDTH).max(MIN_TEXT_WIDTH);
+    widths.answer = widths.answer.min((available / 3).max(available.saturating_sub(widths.call)));
+    widths.call = widths.call.min(available.saturating_sub(widths.answer));
+
+    let bar_width = width.saturating_sub(fixed + widths.call + widths.answer);
+    (widths, bar_width.clamp(MIN_BAR_WIDTH, MAX_BAR_WIDTH))
+}
+
+/// Text that is wrapped at a fixed width.
+struct Paragraphs {
+    text: String,
+    width: usize,
+}
+
+impl Paragraphs {
+    fn add(&mut self, words: &str) {
+        self.add_item("", words);
+    }
+
+    /// Adds a paragraph that begins with `label`, and is indented to its width.
+    fn add_item(&mut self, label: &str, words: &str) {
+        let indent = " ".repeat(label.chars().count());
+        let mut prefix = label;
+        for line in wrap(words, self.width.saturating_sub(indent.len())) {
+            self.text += &format!("{prefix}{line}\n");
+            prefix = &indent;
+        }
+    }
+}
 
 impl Explanation {
     /// Formats the operations as a table with bars that show how they overlap. Operations in the
     /// smallest conflicting set are marked with `>`. Lines are at most `width` terminal cells wide.
     pub fn picture(&self, width: usize) -> String {
+        let mut text = String::new();
+
+        // Choose the rows.
         let shows_all = self.operations.len() <= MAX_COMPLETE_ROWS;
-        let rows =
-            self.operations.iter().zip(&self.needed).filter(|(_, needed)| shows_all || **needed);
-        let (mut operations, mut needed): (Vec<&Operation>, Vec<bool>) = rows.unzip();
-        let hidden = operations.len().saturating_sub(MAX_ROWS);
-        operations.drain(..hidden);
-        needed.drain(..hidden);
+        let mut rows = Vec::new();
+        for (operation, &is_needed) in self.operations.iter().zip(&self.needed) {
+            if shows_all || is_needed {
+                rows.push(Row { operation, is_needed, cells: Columns::new(operation) });
+            }
+        }
+        let hidden = rows.len().saturating_sub(MAX_ROWS);
+        if hidden > 0 {
+            rows.drain(..hidden);
+            text += &format!("  ({hidden} earlier operations)\n");
+        }
 
-        let cells: Vec<[String; 4]> = operations.iter().map(|operation| cells(operation)).collect();
-        let max_width_of =
-            |column: usize| cells.iter().map(|row| cells::width(&row[column])).max().unwrap_or(0);
-        let widths: Vec<usize> = (0..4).map(max_width_of).collect();
-        let padding = widths.iter().filter(|size| **size > 0).count() * 2 + 2;
-
-        // If the lines are too long, the call and the result share the space left by the other
-        // columns.
-        let available =
-            width.saturating_sub(widths[0] + widths[3] + padding + MIN_BAR_WIDTH).max(16);
-        let answer_width = widths[2].min((available / 3).max(available.saturating_sub(widths[1])));
-        let call_width = widths[1].min(available.saturating_sub(answer_width));
-        let used = widths[0] + widths[3] + answer_width + call_width + padding;
-        let scale = Scale::new(&operations, width.saturating_sub(used).clamp(MIN_BAR_WIDTH, 60));
-
-        let mut text =
-            if hidden > 0 { format!("  ({hidden} earlier operations)\n") } else { String::new() };
-
-        for ((operation, row), needed) in operations.iter().zip(&cells).zip(needed) {
-            let mut line = String::from(if needed { "> " } else { "  " });
-            for (cell, size) in row.iter().zip([widths[0], call_width, answer_width, widths[3]]) {
+        let (widths, bar_width) = layout(&rows, width);
+        let scale = Scale::new(&rows, bar_width);
+        for row in &rows {
+            let mut line = String::from(if row.is_needed { "> " } else { GAP });
+            for (cell, &size) in row.cells.all().into_iter().zip(widths.all()) {
                 if size > 0 {
-                    line += &(pad(&ellipsize(cell, size), size) + "  ");
+                    line += &pad(&ellipsize(cell, size), size);
+                    line += GAP;
                 }
             }
-            line += &scale.bar(operation);
+            line += &scale.bar(row.operation);
             text += line.trim_end();
             text.push('\n');
         }
@@ -66,85 +150,63 @@ impl Explanation {
     /// Formats the closest valid order, one operation per line, and lists the operations that it
     /// omits.
     pub fn nearest(&self, width: usize) -> String {
-        let mut text = String::new();
-        let mut add = |head: &str, words: &str| {
-            for (index, part) in
-                wrap(words, width.saturating_sub(head.chars().count())).iter().enumerate()
-            {
-                let blank = " ".repeat(head.chars().count());
-                text += &format!("{}{part}\n", if index == 0 { head } else { &blank });
-            }
-        };
+        let mut out = Paragraphs { text: String::new(), width };
 
-        let left: Vec<String> =
+        // Say which operations do not fit.
+        let left_out: Vec<String> =
             self.left_out.iter().map(|index| operation_name(&self.operations[*index])).collect();
-        match (&self.order[..], &left[..]) {
-            ([], _) => add("", "None of these operations can be ordered."),
-            (_, [] | [_, _, _, _, ..]) => {
-                add("", "The closest valid order does not include the other operations:")
-            }
-            _ => add("", &format!("The closest valid order does not include {}:", join_and(&left))),
+        if self.order.is_empty() {
+            out.add("None of these operations can be ordered.");
+        } else if left_out.is_empty() || left_out.len() > MAX_LISTED {
+            out.add("The closest valid order does not include the other operations:");
+        } else {
+            out.add(&format!("The closest valid order does not include {}:", join_and(&left_out)));
         }
 
-        let hidden = self.order.len().saturating_sub(MAX_COMPLETE_ROWS);
-        if hidden > 1 {
-            add("     ", &format!("({hidden} operations)"));
+        // List the end of the order. Hiding a single operation would save no line.
+        let mut hidden = 0;
+        if self.order.len() > MAX_COMPLETE_ROWS + 1 {
+            hidden = self.order.len() - MAX_COMPLETE_ROWS;
+            out.add_item("     ", &format!("({hidden} operations)"));
         }
-        for (number, index) in (1..).zip(&self.order).skip(if hidden > 1 { hidden } else { 0 }) {
-            let [client, call, answer, _] = cells(&self.operations[*index]);
-            add(&format!("{number:>3}. "), &format!("{client} {call}: {answer}"));
+        for (number, index) in (1..).zip(&self.order).skip(hidden) {
+            let Columns { client, call, answer, .. } = Columns::new(&self.operations[*index]);
+            out.add_item(&format!("{number:>3}. "), &format!("{client} {call}: {answer}"));
         }
 
-        let values: Vec<String> =
-            self.could_find.iter().take(4).map(|value| quote(value)).collect();
-        if let ([_], 1..=3, false) = (&left[..], self.could_find.len(), self.order.is_empty()) {
+        // If only one operation does not fit, say which results would have.
+        let has_few_values = (1..=MAX_LISTED).contains(&self.could_find.len());
+        if left_out.len() == 1 && has_few_values && !self.order.is_empty() {
+            let values: Vec<String> = self.could_find.iter().map(|value| quote(value)).collect();
             let values = join_or(&values);
-            add("", &format!("To fit into this order, it would have had to observe {values}."));
+            out.add(&format!("To fit into this order, it would have had to observe {values}."));
         }
 
+        // Account for the operations that are not shown.
         if self.others > 0 {
-            let others = match self.others {
-                1 => {
-                    "One other write to the key may have taken effect at any time; this".to_owned()
-                }
-                count => format!(
-                    "{count} other writes to the key may have taken effect at any time; this"
-                ),
+            let writes = match self.others {
+                1 => "One other write".to_owned(),
+                count => format!("{count} other writes"),
             };
-            add("", &format!("{others} does not resolve the contradiction."));
+            out.add(&format!(
+                "{writes} to the key may have taken effect at any time; this does not resolve the \
+                 contradiction."
+            ));
         }
-
         if self.is_last_part {
-            add(
-                "",
+            out.add(
                 "The contradiction exists regardless of what happened before these operations.",
             );
         }
-
         if !self.minimal {
-            add(
-                "",
+            out.add(
                 "A smaller set of operations may be sufficient, but the search for one reached its \
                  limit.",
             );
         }
 
-        text
+        out.text
     }
-}
-
-/// Formats an operation as four columns: client, call, result and lines.
-fn cells(operation: &Operation) -> [String; 4] {
-    let answer = match &operation.outcome {
-        KvOutcome::Value { value } => quote(value),
-        other => other.to_string(),
-    };
-    let lines = match (operation.invoked_at, operation.returned_at) {
-        (0, _) => String::new(),
-        (from, 0) => format!("line {from}"),
-        (from, to) => format!("lines {from}-{to}"),
-    };
-    [format!("c{}", operation.client), format_call(&operation.call), answer, lines]
 }
 
 /// Maps real time to columns. Each invocation and each return has its own column if there is enough
@@ -155,12 +217,12 @@ struct Scale {
 }
 
 impl Scale {
-    fn new(operations: &[&Operation], available: usize) -> Scale {
-        let times = operations
-            .iter()
-            .flat_map(|operation| [Some(operation.invoked), operation.returned])
-            .flatten()
-            .collect();
+    fn new(rows: &[Row<'_>], available: usize) -> Scale {
+        let mut times = Vec::new();
+        for row in rows {
+            times.push(row.operation.invoked);
+            times.extend(row.operation.returned);
+        }
         Scale { times: distinct(times), width: available }
     }
 
@@ -172,12 +234,13 @@ impl Scale {
         column * (available - 1) / last
     }
 
+    /// Draws an operation's interval. If its outcome is unknown, the bar is an arrow to the end.
     fn bar(&self, operation: &Operation) -> String {
         let from = self.column(operation.invoked);
         let has_outcome = operation.outcome != (KvOutcome::Unknown {});
-        let (to, end) = match operation.returned.filter(|_| has_outcome) {
-            Some(returned) => (self.column(returned), '┤'),
-            None => (self.column(u64::MAX).max(from + 2).min(self.width), '▶'),
+        let (to, end) = match operation.returned {
+            Some(returned) if has_outcome => (self.column(returned), '┤'),
+            _ => (self.column(u64::MAX).max(from + 2).min(self.width), '▶'),
         };
         let bar = "─".repeat(to.saturating_sub(from + 1));
         if to == from {

@@ -48,111 +48,135 @@ const MAX_NEEDED: usize = 200;
 /// The maximum number of additional writes to show. If there are more, none are shown.
 const MAX_WRITES: usize = 3;
 
-/// Explains why a key's operations cannot be ordered. `from` is a subset that cannot be ordered.
+/// Explains why `on_key`, the operations on a key, cannot be ordered. `suspects` is a subset that
+/// cannot be ordered. All operations are given as indexes in the history.
 pub(super) fn explain(
     history: &History,
     key: u32,
-    (operations, from): (&[u32], &[u32]),
+    on_key: &[u32],
+    suspects: &[u32],
     steps: u64,
 ) -> Explanation {
-    let mut shrinker = Shrinker::new(history, operations, steps);
-    let core = shrinker.shrink(from);
-    let is_short = steps > 0 && core.needed.len() <= MAX_NEEDED;
-    let (left_out, order) =
-        if is_short { closest_order(history, &shrinker, &core) } else { (vec![], vec![]) };
+    // Find a small conflicting set, and the order that comes closest to satisfying it.
+    let mut shrinker = Shrinker::new(history, on_key, steps);
+    let core = shrinker.shrink(suspects);
+    let closest = if steps > 0 && core.needed.len() <= MAX_NEEDED {
+        closest_order(history, &shrinker, &core)
+    } else {
+        ClosestOrder::default()
+    };
 
-    let mut relevant: Vec<u32> = core.needed.iter().chain(&order).copied().collect();
-    if core.forgotten.len() <= MAX_WRITES {
-        relevant.extend(&core.forgotten);
-    }
-    let mut relevant = distinct(relevant);
-    if relevant.len() == 1 {
-        relevant.extend(find_late_write(history, operations, &core.needed));
-        relevant = distinct(relevant);
-    }
-
+    // Choose the operations to show, and sort them by invocation.
+    let mut shown = select_shown(history, on_key, &core, &closest.order);
     let get = |index: &u32| history.get(*index as usize);
-    let hidden: Vec<Operation> = core
-        .forgotten
-        .iter()
-        .filter(|index| relevant.binary_search(index).is_err())
-        .filter_map(get)
-        .collect();
-
+    let is_hidden = |index: &&u32| shown.binary_search(index).is_err();
+    let hidden: Vec<Operation> = core.forgotten.iter().filter(is_hidden).filter_map(get).collect();
     let invoked_at = |index: u32| history.operations[index as usize].invoked;
-    sort_indexes(&mut relevant, &|left, right| invoked_at(left).cmp(&invoked_at(right)));
-    let position_of = |index: &u32| relevant.iter().position(|other| other == index);
-    let operations: Vec<Operation> = relevant.iter().filter_map(get).collect();
+    sort_indexes(&mut shown, &|left, right| invoked_at(left).cmp(&invoked_at(right)));
+
+    // From here on, refer to operations by their positions among those shown.
+    let operations: Vec<Operation> = shown.iter().filter_map(get).collect();
     let sorted_needed = distinct(core.needed.clone());
     let needed: Vec<bool> =
-        relevant.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
+        shown.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
+    let order = positions_in(&shown, &closest.order);
+    let left_out = positions_in(&shown, &closest.left_out);
 
-    let left: Vec<usize> = left_out.iter().filter_map(position_of).collect();
-    let could_find = valid_results(history, &mut shrinker, &core, (&operations, &hidden), &left);
+    // If only one operation does not fit, find the results with which it would.
+    let could_find = match left_out[..] {
+        [target] if hidden.is_empty() => observable_values(history, &shrinker, &operations, target),
+        [target] => searched_values(history, &mut shrinker, &core, &operations[target]),
+        _ => Vec::new(),
+    };
 
     let case = Case {
         key: &escape_control(history.key(key)),
         initial: history.value(history.initial),
-        operations: operations.iter().zip(needed.iter().copied()).collect(),
+        operations: &operations,
+        is_needed: &needed,
         hidden: &hidden,
-        left_out: left.first().copied(),
+        left_out: left_out.first().map(|position| &operations[*position]),
         possible_values: &could_find,
     };
-
     Explanation {
         key: history.key(key).to_owned(),
         sentence: summarize(&case),
-        numbers: relevant.iter().map(|index| *index as usize).collect(),
+        numbers: shown.iter().map(|index| *index as usize).collect(),
         minimal: core.minimal,
         others: hidden.len(),
         is_last_part: shrinker.cutoff > 0,
-        order: order.iter().filter_map(position_of).collect(),
-        left_out: left,
+        order,
+        left_out,
         could_find,
         needed,
         operations,
     }
 }
 
+/// Returns the operations to show, sorted by index: the conflicting set, those in the closest
+/// order, and the other relevant writes if they are few.
+fn select_shown(history: &History, on_key: &[u32], core: &ConflictSet, order: &[u32]) -> Vec<u32> {
+    let mut shown: Vec<u32> = core.needed.iter().chain(order).copied().collect();
+    if core.forgotten.len() <= MAX_WRITES {
+        shown.extend(&core.forgotten);
+    }
+    let mut shown = distinct(shown);
+
+    // A single read explains little, so add the write whose value it returned too early.
+    if shown.len() == 1 {
+        shown.extend(find_late_write(history, on_key, &core.needed));
+        shown = distinct(shown);
+    }
+    shown
+}
+
+fn positions_in(shown: &[u32], indexes: &[u32]) -> Vec<usize> {
+    indexes.iter().filter_map(|index| shown.iter().position(|other| other == index)).collect()
+}
+
 /// A placeholder for a value that no operation observed.
 const UNOBSERVED_VALUE: &str = "\0";
 
-/// Returns the values that could have been observed by the operation omitted from the closest
-/// order.
-fn valid_results(
+/// Returns the values that the operation at position `target` could have observed, by trying every
+/// order. `operations` must include all relevant writes.
+fn observable_values(
+    history: &History,
+    shrinker: &Shrinker<'_>,
+    operations: &[Operation],
+    target: usize,
+) -> Vec<String> {
+    let operations: Vec<&Operation> = operations.iter().collect();
+    let mut values = Vec::new();
+    for initial in shrinker.initial_values() {
+        let initial = initial.map_or(UNOBSERVED_VALUE, |number| history.value(number));
+        values.extend(possible_values::values(&operations, target, initial));
+    }
+
+    // If the value may date from before the cutoff, it could be anything.
+    if values.iter().any(|value| value == UNOBSERVED_VALUE) {
+        return Vec::new();
+    }
+    distinct(values)
+}
+
+/// Returns the values that `target` could have observed, with a search for each written value. That
+/// needs the whole history up to `target`, which must be the first operation to contradict it.
+fn searched_values(
     history: &History,
     shrinker: &mut Shrinker<'_>,
     core: &ConflictSet,
-    (visible, hidden): (&[Operation], &[Operation]),
-    left: &[usize],
+    target: &Operation,
 ) -> Vec<String> {
-    match left {
-        [only_operation] if hidden.is_empty() => {
-            let operations: Vec<&Operation> = visible.iter().collect();
-            let first = shrinker.initial_values().into_iter();
-            let first =
-                first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
-
-            let values = distinct(
-                first
-                    .flat_map(|first| possible_values::values(&operations, *only_operation, first))
-                    .collect(),
-            );
-            if values.iter().any(|value| value == UNOBSERVED_VALUE) { Vec::new() } else { values }
-        }
-        _ if shrinker.cutoff > 0 => Vec::new(),
-        [only_operation]
-            if history.get(core.prefix.last().map_or(0, |last| *last as usize)).as_ref()
-                == visible.get(*only_operation) =>
-        {
-            let values = shrinker.valid_results(&core.prefix);
-            let mut values: Vec<String> =
-                values.iter().map(|value| history.value(*value).to_owned()).collect();
-            values.sort_unstable();
-            values
-        }
-        _ => Vec::new(),
+    let last = core.prefix.last().map_or(0, |last| *last as usize);
+    if shrinker.cutoff > 0 || history.get(last).as_ref() != Some(target) {
+        return Vec::new();
     }
+
+    let numbers = shrinker.valid_results(&core.prefix);
+    let mut values: Vec<String> =
+        numbers.iter().map(|number| history.value(*number).to_owned()).collect();
+    values.sort_unstable();
+    values
 }
 
 /// The maximum number of steps in a search for the closest order.
@@ -162,17 +186,20 @@ const MAX_STEPS: u64 = 50_000;
 /// succeeds.
 const MAX_CANDIDATES: usize = 4;
 
-/// Returns the operations to omit (just one, if possible) and a valid order of the rest.
-fn closest_order(
-    history: &History,
-    shrinker: &Shrinker<'_>,
-    core: &ConflictSet,
-) -> (Vec<u32>, Vec<u32>) {
+/// A valid order of all but a few operations of a conflicting set.
+#[derive(Default)]
+struct ClosestOrder {
+    order: Vec<u32>,
+    left_out: Vec<u32>,
+}
+
+/// Finds an order that omits as little as possible, ideally one operation.
+fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet) -> ClosestOrder {
     let first_values = shrinker.initial_values();
 
+    // Try the latest reads first, because a bad read is a more likely culprit than a bad write.
     let mut candidates = core.needed.clone();
     candidates.reverse();
-    // Try reads first, because a bad read result is a more likely culprit than a bad write.
     let is_write =
         |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
     sort_indexes(&mut candidates, &|left, right| is_write(left).cmp(&is_write(right)));
@@ -181,19 +208,20 @@ fn closest_order(
     let listed_writes: &[u32] =
         if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
     for extra_writes in [listed_writes, &[]] {
-        for left_out in candidates.iter().take(MAX_CANDIDATES) {
-            let rest =
-                core.needed.iter().chain(extra_writes).copied().filter(|index| index != left_out);
-            if let Ok(mut order) = find_order(shrinker, &first_values, &rest.collect::<Vec<u32>>())
-            {
-                order.retain(|index| index != left_out);
-                return (vec![*left_out], order);
+        for &left_out in candidates.iter().take(MAX_CANDIDATES) {
+            let mut rest = [&core.needed, extra_writes].concat();
+            rest.retain(|index| *index != left_out);
+            if let Ok(mut order) = find_order(shrinker, &first_values, &rest) {
+                order.retain(|index| *index != left_out);
+                return ClosestOrder { order, left_out: vec![left_out] };
             }
         }
     }
 
+    // No single operation is to blame, so show how far the search gets with all of them.
     let (Ok(order) | Err(order)) = find_order(shrinker, &first_values, &core.needed);
-    (core.needed.iter().copied().filter(|index| !order.contains(index)).collect(), order)
+    let left_out = core.needed.iter().copied().filter(|index| !order.contains(index)).collect();
+    ClosestOrder { order, left_out }
 }
 
 /// Orders these operations, starting with any of the values that the key may have had. If there is
@@ -223,7 +251,7 @@ fn find_order_from(
     let mut steps_left = MAX_STEPS;
     match search(problem, Strategy::Depth, &mut steps_left) {
         Outcome::Found(Some(order)) => Ok(to_numbers(order)),
-        Outcome::NoOrder(Some(order), _) => Err(to_numbers(order)),
+        Outcome::NoOrder { attempt: Some(order), .. } => Err(to_numbers(order)),
         _ => Err(Vec::new()),
     }
 }

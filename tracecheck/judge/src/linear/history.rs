@@ -138,10 +138,14 @@ impl Default for History {
     fn default() -> Self {
         let mut values = Interner::default();
         assert_eq!(values.intern(""), EMPTY);
-        let operations = Vec::new();
-        let keys = Interner::default();
-        let open = FxHashMap::default();
-        History { operations, keys, values, initial: EMPTY, pending: open, now: 0 }
+        History {
+            operations: Vec::new(),
+            keys: Interner::default(),
+            values,
+            initial: EMPTY,
+            pending: FxHashMap::default(),
+            now: 0,
+        }
     }
 }
 
@@ -296,7 +300,7 @@ impl History {
             (OutcomeKind::Unknown, _) => KvOutcome::Unknown {},
         };
 
-        let returned = (operation.returned != u64::MAX).then_some(operation.returned);
+        let returned = if operation.returned == u64::MAX { None } else { Some(operation.returned) };
         let InternedOperation { client, invoked, invoked_at, returned_at, .. } = *operation;
         Some(Operation { client, call, outcome, invoked, returned, invoked_at, returned_at })
     }
@@ -317,6 +321,7 @@ impl History {
         self.values.0.len()
     }
 
+    /// Interns an operation that has been invoked, and has no outcome yet.
     fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> InternedOperation {
         let key = self.keys.intern(call.key());
         let mut intern = |value: &str| self.values.intern(value);
@@ -328,22 +333,18 @@ impl History {
             KvCall::Delete { .. } => (Kind::Delete, EMPTY, EMPTY),
         };
 
-        let returned = u64::MAX;
-        let ended = u64::MAX;
-        let returned_at = 0;
-        let outcome_kind = OutcomeKind::Unknown;
         InternedOperation {
             client,
             invoked,
-            returned,
-            ended,
+            returned: u64::MAX,
+            ended: u64::MAX,
             invoked_at: at,
-            returned_at,
+            returned_at: 0,
             key,
             observed,
             written,
             kind,
-            outcome_kind,
+            outcome_kind: OutcomeKind::Unknown,
         }
     }
 
@@ -371,7 +372,8 @@ impl History {
             }
         };
 
-        (operation.ended, operation.returned_at) = (now, at);
+        operation.ended = now;
+        operation.returned_at = at;
         // An operation with an unknown outcome may take effect after its return.
         if operation.outcome_kind != OutcomeKind::Unknown {
             operation.returned = now;

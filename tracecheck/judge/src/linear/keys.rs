@@ -55,18 +55,21 @@ pub(super) struct Keys {
 
 impl Keys {
     pub(super) fn new(history: &History) -> Keys {
+        // This is a counting sort. First, count the operations on each key.
         let mut end_offsets = vec![0; history.key_count()];
         for operation in &history.operations {
             end_offsets[operation.key as usize] += 1;
         }
 
-        // The write position for each key. It starts at the beginning of the key's range and
-        // finishes at the end.
+        // Turn each count into the start of the key's range.
         let mut start = 0;
-        for end in &mut end_offsets {
-            (start, *end) = (start + *end, start);
+        for offset in &mut end_offsets {
+            let count = *offset;
+            *offset = start;
+            start += count;
         }
 
+        // Place the operations, which moves each offset to the end of its range.
         let placeholder = KeyOperation {
             invoked: 0,
             returned: 0,

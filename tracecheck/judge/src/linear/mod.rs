@@ -94,19 +94,21 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
         let indexes: Vec<u32> = operations.iter().map(|operation| operation.index).collect();
         let to_violation = |witnesses: &[u32]| {
             let explanation =
-                explain::explain(history, key, (&indexes, witnesses), budget.explaining);
+                explain::explain(history, key, &indexes, witnesses, budget.explaining);
             Verdict::Violation(Box::new(explanation))
         };
         if let ZoneVerdict::Violation(witnesses) = zone_verdict {
             return to_violation(&witnesses);
         }
 
+        // The zone algorithm does not apply to this key, so search for an order.
         let problem = Problem::new(history, indexes.iter().map(|index| (*index, Mode::AsRecorded)));
         let strategy = budget.depth_first.map_or(Strategy::Breadth, Strategy::Both);
         let name = escape_control(history.key(key));
-        let reason = match search::search(problem, strategy, &mut budget.steps.clone()) {
+        let mut steps_left = budget.steps;
+        let reason = match search::search(problem, strategy, &mut steps_left) {
             Outcome::Found(_) => continue,
-            Outcome::NoOrder(..) => return to_violation(&indexes),
+            Outcome::NoOrder { .. } => return to_violation(&indexes),
             Outcome::OutOfSteps => {
                 format!(
                     "the operations on {name} could not be checked within {} steps; increase the \

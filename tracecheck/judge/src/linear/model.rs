@@ -43,17 +43,20 @@ impl<'a> Problem<'a> {
         initial_value: Option<u32>,
         indexes: impl Iterator<Item = (u32, Mode)>,
     ) -> Problem<'a> {
+        // Collect the relevant operations.
         let mut operations: Vec<(u32, InternedOperation)> = Vec::new();
         for (index, mode) in indexes {
             let mut operation = history.operations[index as usize];
             if mode == Mode::OutcomeForgotten && operation.outcome_kind != OutcomeKind::Failed {
-                (operation.returned, operation.outcome_kind) = (u64::MAX, OutcomeKind::Unknown);
+                operation.returned = u64::MAX;
+                operation.outcome_kind = OutcomeKind::Unknown;
             }
             if is_relevant(&operation) {
                 operations.push((index, operation));
             }
         }
 
+        // Assign symbols to the values that they observe or write.
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
         let has_failed_cas = operations
             .iter()
@@ -125,31 +128,33 @@ fn effect(operation: &InternedOperation, values: &Values<'_>) -> Effect {
     }
 }
 
-/// Converts times to ranks. If an invocation and a return have the same time, the two operations
-/// are concurrent, so the invocation comes first.
+/// The two ends of an operation. If an invocation and a return have the same time, the two
+/// operations are concurrent, so the invocation sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Edge {
+    Invocation,
+    Return,
+}
+
+/// Converts operations to steps, and their times to ranks.
 fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<Step> {
-    let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(operations.len() * 2);
-    for (position, (_, operation)) in operations.iter().enumerate() {
-        events.push((operation.invoked, false, position));
+    let mut steps = Vec::with_capacity(operations.len());
+    let mut edges = Vec::with_capacity(operations.len() * 2);
+    for (position, (index, operation)) in operations.iter().enumerate() {
+        let effect = effect(operation, values);
+        steps.push(Step { effect, invoked: 0, returned: NEVER, index: *index });
+        edges.push((operation.invoked, Edge::Invocation, position));
         if operation.returned != u64::MAX {
-            events.push((operation.returned, true, position));
+            edges.push((operation.returned, Edge::Return, position));
         }
     }
-    events.sort_unstable();
 
-    let mut steps: Vec<Step> = operations
-        .iter()
-        .map(|(index, operation)| Step {
-            effect: effect(operation, values),
-            invoked: 0,
-            returned: NEVER,
-            index: *index,
-        })
-        .collect();
-
-    for (rank, (_, is_return, position)) in (1_u32..).zip(events) {
-        let step = &mut steps[position];
-        *if is_return { &mut step.returned } else { &mut step.invoked } = rank;
+    edges.sort_unstable();
+    for (rank, (_, edge, position)) in (1_u32..).zip(edges) {
+        match edge {
+            Edge::Invocation => steps[position].invoked = rank,
+            Edge::Return => steps[position].returned = rank,
+        }
     }
 
     steps.sort_unstable_by_key(|step| step.invoked);

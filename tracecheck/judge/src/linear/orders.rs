@@ -9,17 +9,21 @@ use super::search::{Outcome, Strategy, search};
 /// found within `steps` steps. Operations that had no effect, or need not have had one, may be
 /// omitted.
 pub fn orders(history: &History, steps: u64) -> Vec<Option<Vec<usize>>> {
-    let keys = Keys::new(history);
-    let find_order = |operations: &[KeyOperation]| {
-        let indexes = operations.iter().map(|operation| (operation.index, Mode::AsRecorded));
-        let problem = Problem::new(history, indexes);
-        let numbers: Vec<usize> = problem.steps.iter().map(|step| step.index as usize).collect();
-        match search(problem, Strategy::Depth, &mut steps.clone()) {
-            Outcome::Found(Some(find_order)) => {
-                Some(find_order.iter().map(|step| numbers[*step as usize]).collect())
-            }
-            _ => None,
-        }
+    Keys::new(history).iter().map(|operations| find_order(history, operations, steps)).collect()
+}
+
+fn find_order(
+    history: &History,
+    operations: &[KeyOperation],
+    mut steps: u64,
+) -> Option<Vec<usize>> {
+    let indexes = operations.iter().map(|operation| (operation.index, Mode::AsRecorded));
+    let problem = Problem::new(history, indexes);
+
+    // The search returns positions among the problem's steps. Convert them to history indexes.
+    let numbers: Vec<usize> = problem.steps.iter().map(|step| step.index as usize).collect();
+    let Outcome::Found(Some(order)) = search(problem, Strategy::Depth, &mut steps) else {
+        return None;
     };
-    keys.iter().map(find_order).collect()
+    Some(order.iter().map(|step| numbers[*step as usize]).collect())
 }

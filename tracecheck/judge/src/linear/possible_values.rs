@@ -58,8 +58,9 @@ impl Orders<'_> {
         // Try every operation even after a success, to collect all of the target's values.
         for next in 0..count {
             let invoked = self.operations[next].invoked;
-            if is_done(next) || (0..count).any(|other| !is_done(other) && self.end(other) < invoked)
-            {
+            // An operation must wait for all that returned before it was invoked.
+            let must_wait = |other: usize| !is_done(other) && self.end(other) < invoked;
+            if is_done(next) || (0..count).any(must_wait) {
                 continue;
             }
 
@@ -94,7 +95,7 @@ impl Orders<'_> {
             }
             _ => true,
         };
-        is_legal.then(|| value_after(operation, current))
+        if is_legal { Some(value_after(operation, current)) } else { None }
     }
 }
 
@@ -104,7 +105,8 @@ fn value_after(operation: &Operation, current: &str) -> String {
         KvCall::Get { .. } => current.to_owned(),
         KvCall::Put { value, .. } => value.clone(),
         KvCall::Append { value, .. } => format!("{current}{value}"),
-        KvCall::Cas { from, to, .. } => if from == current { to } else { current }.to_owned(),
+        KvCall::Cas { from, to, .. } if from == current => to.clone(),
+        KvCall::Cas { .. } => current.to_owned(),
         KvCall::Delete { .. } => String::new(),
     }
 }

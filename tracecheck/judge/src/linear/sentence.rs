@@ -12,19 +12,22 @@ pub(super) struct Case<'a> {
     pub(super) key: &'a str,
     /// The key's initial value.
     pub(super) initial: &'a str,
-    /// The operations in invocation order, and whether each belongs to the smallest set.
-    pub(super) operations: Vec<(&'a Operation, bool)>,
+    /// The operations that are shown, in invocation order.
+    pub(super) operations: &'a [Operation],
+    /// Whether each of them belongs to the smallest conflicting set.
+    pub(super) is_needed: &'a [bool],
     /// Writes that are not shown.
     pub(super) hidden: &'a [Operation],
-    /// The operation that must be left out for the others to have a valid order, as an index into
-    /// `operations`.
-    pub(super) left_out: Option<usize>,
+    /// The operation that must be left out for the others to have a valid order.
+    pub(super) left_out: Option<&'a Operation>,
     /// The values that the left-out operation could have observed.
     pub(super) possible_values: &'a [String],
 }
 
 /// The maximum number of characters shown for a value.
 const MAX_VALUE_CHARS: usize = 24;
+/// The maximum number of possible values that a sentence lists.
+const MAX_LISTED_VALUES: usize = 4;
 
 /// Quotes a value, eliding the middle if it is long.
 pub(super) fn quote(value: &str) -> String {
@@ -66,49 +69,53 @@ pub(super) fn operation_name(operation: &Operation) -> String {
 impl Case<'_> {
     /// Iterates over the operations in the smallest conflicting set.
     fn needed(&self) -> impl Iterator<Item = &Operation> {
-        self.operations.iter().filter(|(_, needed)| *needed).map(|(operation, _)| *operation)
+        let operations = self.operations.iter().zip(self.is_needed);
+        operations.filter(|(_, is_needed)| **is_needed).map(|(operation, _)| operation)
     }
 
     fn all(&self) -> impl Iterator<Item = &Operation> {
-        self.operations.iter().map(|(operation, _)| *operation).chain(self.hidden)
+        self.operations.iter().chain(self.hidden)
+    }
+
+    /// Whether any operation may have replaced the whole value, as opposed to appending to it.
+    fn has_overwrite(&self) -> bool {
+        self.all().any(|operation| written_value(operation).is_some())
     }
 }
 
+/// Returns the most specific sentence that applies.
 pub(super) fn summarize(case: &Case<'_>) -> String {
-    let general_message = format!(
-        "There is no order of {} on {} that is consistent with both their timing and their \
-         results.",
-        pluralize(case.needed().count() as u64, "operation"),
-        case.key
-    );
+    let specific = case.left_out.and_then(|left_out| {
+        impossible_result(case, left_out)
+            .or_else(|| diverging_appends(case))
+            .or_else(|| stale_read(case, left_out))
+            .or_else(|| lost_append(case, left_out))
+            .or_else(|| double_swap(case, left_out))
+            .or_else(|| other_values(case, left_out))
+    });
+    specific.unwrap_or_else(|| {
+        format!(
+            "There is no order of {} on {} that is consistent with both their timing and their \
+             results.",
+            pluralize(case.needed().count() as u64, "operation"),
+            case.key
+        )
+    })
+}
 
-    let Some(left_out) = case.left_out.map(|index| case.operations[index].0) else {
-        return general_message;
+/// Contrasts a result with the values that the operation could have observed, if they are known.
+fn other_values(case: &Case<'_>, operation: &Operation) -> Option<String> {
+    let possible = match case.possible_values {
+        [] => return None,
+        values if values.len() > MAX_LISTED_VALUES => "another value".to_owned(),
+        values => join_or(&values.iter().map(|value| quote(value)).collect::<Vec<_>>()),
     };
-
-    let observed = describe_result(case, left_out);
-    let reason = impossible_result(case, left_out)
-        .or_else(|| diverging_appends(case))
-        .or_else(|| stale_read(case, left_out))
-        .or_else(|| lost_append(case, left_out))
-        .or_else(|| double_swap(case, left_out));
-    match (reason, case.possible_values) {
-        (Some(reason), _) => reason,
-        (None, []) => general_message,
-        (None, values) => {
-            let values: Vec<String> = values.iter().take(4).map(|value| quote(value)).collect();
-            let possible_text = if case.possible_values.len() > 4 {
-                "another value".to_owned()
-            } else {
-                join_or(&values)
-            };
-            format!(
-                "{observed}, but in every valid order of the other operations, the value of {} was \
-                 {possible_text} at that point.",
-                case.key
-            )
-        }
-    }
+    Some(format!(
+        "{}, but in every valid order of the other operations, the value of {} was {possible} at \
+         that point.",
+        describe_result(case, operation),
+        case.key
+    ))
 }
 
 /// Describes the result of an operation, for example `c2's get of x returned "a"`.
@@ -178,57 +185,65 @@ fn impossible_result(case: &Case<'_>, operation: &Operation) -> Option<String> {
 /// the later one is shorter.
 fn diverging_appends(case: &Case<'_>) -> Option<String> {
     let needed: Vec<&Operation> = case.needed().collect();
-    let [first, second] = needed[..] else { return None };
-    let (a, b) = (observed_value(first)?, observed_value(second)?);
-    if let (KvOutcome::Swapped { .. }, _) | (_, KvOutcome::Swapped { .. }) =
-        (&first.outcome, &second.outcome)
-    {
+    let [earlier, later] = needed[..] else { return None };
+    let (KvOutcome::Value { .. }, KvOutcome::Value { .. }) = (&earlier.outcome, &later.outcome)
+    else {
         return None;
-    }
+    };
+    let earlier_value = observed_value(earlier)?;
+    let later_value = observed_value(later)?;
 
-    let first_claim = describe_result(case, first);
-    let subject = operation_name(second);
-    if !a.starts_with(b)
-        && !b.starts_with(a)
-        && case.all().all(|other| written_value(other).is_none())
-    {
-        let other = quote(b);
+    // The values diverge.
+    let is_prefix = earlier_value.starts_with(later_value);
+    if !is_prefix && !later_value.starts_with(earlier_value) && !case.has_overwrite() {
         return Some(format!(
-            "{first_claim}, and {subject} returned {other}: the key is only appended to, so one of \
-             the two values must be a prefix of the other."
+            "{}, and {} returned {}: the key is only appended to, so one of the two values must be \
+             a prefix of the other.",
+            describe_result(case, earlier),
+            operation_name(later),
+            quote(later_value)
         ));
     }
 
-    if !a.starts_with(b) || a == b || !precedes(first, second) {
-        return None;
+    // The value has shrunk.
+    if is_prefix && earlier_value != later_value && precedes(earlier, later) {
+        return Some(format!(
+            "{}, even though {} had returned {} before it was invoked and no operation had \
+             shortened the value.",
+            describe_result(case, later),
+            operation_name(earlier),
+            quote(earlier_value)
+        ));
     }
-    let a = quote(a);
-    let claim = describe_result(case, second);
-    let first = self::operation_name(first);
-    Some(format!(
-        "{claim}, even though {first} had returned {a} before it was invoked and no operation \
-         had shortened the value."
-    ))
+    None
 }
 
 /// Describes a stale result: the value had been overwritten before the operation was invoked.
 fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let value = observed_value(operation)?;
-    let claim = describe_result(case, operation);
 
-    let appends_suffix = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
-    let has_append = case.all().any(appends_suffix);
+    // Give up if an append may have produced the value again.
+    let may_be_appended = case.all().any(|other| match &other.call {
+        KvCall::Append { value: suffix, .. } => value.ends_with(suffix.as_str()),
+        _ => false,
+    });
+    if may_be_appended {
+        return None;
+    }
+
+    let claim = describe_result(case, operation);
+    let overwritten = format!("{} had been overwritten", quote(value));
     let writers: Vec<&Operation> =
         case.all().filter(|other| written_value(other) == Some(value)).collect();
+    let follows_writers = |other: &Operation| writers.iter().all(|writer| precedes(writer, other));
 
+    // Look for a write of another value, after all writes of this one and before the operation.
     let overwriter = case.needed().find(|other| {
-        let replaces = written_value(other).is_some_and(|left| left != value);
-        replaces
+        written_value(other).is_some_and(|written| written != value)
             && precedes(other, operation)
-            && writers.iter().all(|writer| precedes(writer, other))
+            && follows_writers(other)
     });
-    let overwritten = format!("{} had been overwritten", quote(value));
-    if let Some(overwriter) = overwriter.filter(|_| !has_append) {
+    if let Some(overwriter) = overwriter {
         let consequence =
             if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
         return Some(format!(
@@ -237,84 +252,87 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
         ));
     }
 
-    // The time of the overwrite is unknown, but another operation had already observed a newer
-    // value.
-    let newer_read = case.needed().find(|other| {
-        let is_value_older = || {
-            case.needed()
-                .any(|first| observed_value(first) == Some(value) && precedes(first, other))
-                || writers.iter().all(|writer| precedes(writer, other))
-        };
-        observed_value(other).is_some_and(|seen| seen != value)
-            && precedes(other, operation)
-            && is_value_older()
-    })?;
-
-    let was_overwritten = !case.possible_values.is_empty()
-        && case.possible_values.iter().all(|possible_text| possible_text != value);
-    if !was_overwritten || writers.len() > 1 || has_append {
+    // Otherwise, look for a read of a newer value. That proves an overwrite only if this value was
+    // written at most once, and the operation is known not to have been able to observe it.
+    let is_ruled_out = !case.possible_values.is_empty()
+        && case.possible_values.iter().all(|possible| possible != value);
+    if !is_ruled_out || writers.len() > 1 {
         return None;
     }
-    let seen = observed_value(newer_read).map(quote).unwrap_or_default();
-    let newer_read = operation_name(newer_read);
-    Some(format!(
-        "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, \
-         {overwritten}."
-    ))
+    for newer_read in case.needed().filter(|other| precedes(other, operation)) {
+        let Some(seen) = observed_value(newer_read).filter(|seen| *seen != value) else { continue };
+        let follows_read = case
+            .needed()
+            .any(|read| observed_value(read) == Some(value) && precedes(read, newer_read));
+        if follows_read || follows_writers(newer_read) {
+            return Some(format!(
+                "{claim}, even though {} had found {} before it was invoked: by then, \
+                 {overwritten}.",
+                operation_name(newer_read),
+                quote(seen)
+            ));
+        }
+    }
+    None
 }
 
 /// Describes a result that does not contain the text of a completed append.
 fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let value = observed_value(operation)?;
-    if case.all().any(|other| written_value(other).is_some()) {
+    if case.has_overwrite() {
         return None;
     }
 
-    let append = case.needed().find_map(|other| match &other.call {
-        KvCall::Append { value: text, .. }
-            if precedes(other, operation) && !value.contains(text.as_str()) =>
+    for append in case.needed() {
+        if let KvCall::Append { value: text, .. } = &append.call
+            && precedes(append, operation)
+            && !value.contains(text.as_str())
         {
-            Some((other, text))
+            return Some(format!(
+                "{}, even though {} had returned before it was invoked: {} is missing.",
+                describe_result(case, operation),
+                operation_name(append),
+                quote(text)
+            ));
+        }
+    }
+    None
+}
+
+/// Returns the value that a successful cas replaced with a different one.
+fn swapped_from(operation: &Operation) -> Option<&str> {
+    match (&operation.call, &operation.outcome) {
+        (KvCall::Cas { from, to, .. }, KvOutcome::Swapped { swapped: true }) if from != to => {
+            Some(from)
         }
         _ => None,
-    });
-
-    append.map(|(append, text)| {
-        let claim = describe_result(case, operation);
-        let subject = operation_name(append);
-        format!(
-            "{claim}, even though {subject} had returned before it was invoked: {} is missing.",
-            quote(text)
-        )
-    })
+    }
 }
 
 /// Describes two successful cas operations that replaced the same value, which was written only
 /// once.
 fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
-    let swapped_from = |operation: &Operation| match (&operation.call, &operation.outcome) {
-        (KvCall::Cas { from, to, .. }, KvOutcome::Swapped { swapped: true }) if from != to => {
-            Some(from.clone())
-        }
-        _ => None,
-    };
-
     let value = swapped_from(operation)?;
     let swaps: Vec<&Operation> =
-        case.needed().filter(|other| swapped_from(other).as_ref() == Some(&value)).collect();
-    let writers = case.all().filter(|other| written_value(other) == Some(value.as_str())).count();
-    let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
+        case.needed().filter(|other| swapped_from(other) == Some(value)).collect();
     let [first, second] = swaps[..] else { return None };
 
-    if writers + usize::from(value == case.initial) != 1 || has_appends {
+    // Count how often the key could have had the value. With appends, that is unknown.
+    let mut times_held = case.all().filter(|other| written_value(other) == Some(value)).count();
+    if value == case.initial {
+        times_held += 1;
+    }
+    let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
+    if times_held != 1 || has_appends {
         return None;
     }
+
     Some(format!(
         "{} and {} both found {} in {}, but the key held that value only once, and whichever \
          ran first would have replaced it.",
         operation_name(first),
         operation_name(second),
-        quote(&value),
+        quote(value),
         case.key
     ))
 }

@@ -16,7 +16,6 @@
 use super::history::{History, InternedOperation, Kind};
 use super::model::{Mode, Problem};
 use super::search::{Outcome, Strategy, search};
-use super::step::Step;
 use raftlab_types::sorted::{distinct, sort_indexes};
 
 /// A set of operations that has no valid order.
@@ -41,6 +40,20 @@ const STEPS_PER_OPERATION: u64 = 32;
 const MAX_VALUES: usize = 12;
 /// The maximum number of candidate values for the key at the cutoff.
 const MAX_INITIAL_VALUES: usize = 64;
+/// The steps that a search first spends depth first, in addition to two for each operation.
+const DEPTH_FIRST_STEPS: u64 = 500;
+/// Checking this many operations costs about as much as one search step.
+const OPERATIONS_PER_STEP: u64 = 8;
+/// For sets up to this size, single operations are removed in two different orders and the smaller
+/// result is kept.
+const SMALL_SET_SIZE: usize = 24;
+
+/// The end of a set from which removal begins.
+#[derive(Clone, Copy)]
+enum Direction {
+    EarliestFirst,
+    LatestFirst,
+}
 
 /// Searches for valid orders of subsets of one key's operations.
 pub(super) struct Shrinker<'a> {
@@ -96,49 +109,63 @@ impl<'a> Shrinker<'a> {
         Problem::with_initial_value(self.history, first, selected)
     }
 
-    /// Returns the relevant values that the key may have had at the cutoff.
+    /// Returns the relevant values that the key may have had at the cutoff. `None` stands for all
+    /// values that no operation observes.
     pub(super) fn initial_values(&self) -> Vec<Option<u32>> {
         if self.cutoff == 0 {
             return vec![Some(self.history.initial)];
         }
-        let after_cutoff = self.all.iter().map(|index| self.operation(*index));
-        let after_cutoff = after_cutoff.filter(|operation| operation.returned > self.cutoff);
-        let observed =
-            after_cutoff.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
-        let values = distinct(observed.map(|operation| operation.observed).collect());
-        std::iter::once(None).chain(values.into_iter().map(Some)).collect()
+
+        let mut observed = Vec::new();
+        for index in self.all {
+            let operation = self.operation(*index);
+            if operation.returned > self.cutoff && matches!(operation.kind, Kind::Get | Kind::Cas) {
+                observed.push(operation.observed);
+            }
+        }
+        std::iter::once(None).chain(distinct(observed).into_iter().map(Some)).collect()
     }
 
+    /// Whether a set provably has no valid order, whatever the key's value was at the cutoff.
     fn has_no_order(&mut self, subset: &[u32]) -> bool {
         if self.steps == 0 {
             self.is_inconclusive = true;
             return false;
         }
         let first_values = self.initial_values();
-        self.is_inconclusive |= first_values.len() > MAX_INITIAL_VALUES;
-        first_values.len() <= MAX_INITIAL_VALUES
-            && first_values.into_iter().all(|first| self.has_no_order_from(subset, first))
+        if first_values.len() > MAX_INITIAL_VALUES {
+            self.is_inconclusive = true;
+            return false;
+        }
+        first_values.into_iter().all(|first| self.has_no_order_from(subset, first))
     }
 
+    /// Searches for an order that starts with the value `first`, and charges the shared budget.
     fn has_no_order_from(&mut self, subset: &[u32], first: Option<u32>) -> bool {
         let problem = self.problem(subset, first);
-        let (returned, open): (Vec<&Step>, Vec<&Step>) =
-            problem.steps.iter().partition(|step| step.returns());
+        let returning = problem.steps.iter().filter(|step| step.returns()).count() as u64;
+        let never_returning = problem.steps.len() as u64 - returning;
 
-        // Each step checks all open operations, and creating the problem also takes time.
-        let weight = 1 + open.len() as u64 / 8;
-        let allowed =
-            (STEPS_PER_SET + STEPS_PER_OPERATION * returned.len() as u64).min(self.steps / weight);
-        let mut steps = allowed;
-        let outcome = search(problem, Strategy::Both(500), &mut steps);
-        let cost = (allowed - steps) * weight + self.all.len() as u64 / 8;
+        // Weight the steps, because each one checks all operations that never return. Also charge
+        // for creating the problem.
+        let weight = 1 + never_returning / OPERATIONS_PER_STEP;
+        let allowed = (STEPS_PER_SET + STEPS_PER_OPERATION * returning).min(self.steps / weight);
+        let mut steps_left = allowed;
+        let outcome = search(problem, Strategy::Both(DEPTH_FIRST_STEPS), &mut steps_left);
+        let cost = (allowed - steps_left) * weight + self.all.len() as u64 / OPERATIONS_PER_STEP;
         self.steps = self.steps.saturating_sub(cost);
 
-        self.is_inconclusive |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
-        if let Outcome::NoOrder(_, stuck) = outcome {
-            self.stuck_operation = stuck;
+        match outcome {
+            Outcome::Found(_) => false,
+            Outcome::NoOrder { stuck_at, .. } => {
+                self.stuck_operation = stuck_at;
+                true
+            }
+            Outcome::OutOfSteps | Outcome::TooWide(_) => {
+                self.is_inconclusive = true;
+                false
+            }
         }
-        matches!(outcome, Outcome::NoOrder(..))
     }
 
     /// If the last operation in a prefix is a get, returns the values that it could have observed
@@ -165,28 +192,29 @@ impl<'a> Shrinker<'a> {
             return Vec::new();
         }
 
+        // Let the get return each value in turn, and keep those for which an order exists.
         let mut changed = self.history.clone();
-        values.retain(|value| {
-            changed.operations[last as usize].observed = *value;
-            let shrinker = Shrinker { history: &changed, ..Shrinker::new(&changed, self.all, 0) };
-            matches!(
-                search(
-                    shrinker.problem(prefix, Some(changed.initial)),
-                    Strategy::Both(500),
-                    &mut STEPS_PER_SET.clone()
-                ),
-                Outcome::Found(_)
-            )
-        });
-        values
+        let mut valid_values = Vec::new();
+        for value in values {
+            changed.operations[last as usize].observed = value;
+            let problem =
+                Shrinker::new(&changed, self.all, 0).problem(prefix, Some(changed.initial));
+            let mut steps_left = STEPS_PER_SET;
+            let outcome = search(problem, Strategy::Both(DEPTH_FIRST_STEPS), &mut steps_left);
+            if let Outcome::Found(_) = outcome {
+                valid_values.push(value);
+            }
+        }
+        valid_values
     }
 
     /// Minimizes a set that has no valid order.
     pub(super) fn shrink(&mut self, from: &[u32]) -> ConflictSet {
-        let return_key = |index: &u32| (self.history.operations[*index as usize].returned, *index);
-        let mut needed: Vec<u32> =
-            from.iter().copied().filter(|index| return_key(index).0 != u64::MAX).collect();
-        sort_indexes(&mut needed, &|left, right| return_key(&left).cmp(&return_key(&right)));
+        // Start with the operations that returned, in return order.
+        let mut needed = from.to_vec();
+        needed.retain(|index| self.operation(*index).returned != u64::MAX);
+        let return_key = |index: u32| (self.operation(index).returned, index);
+        sort_indexes(&mut needed, &|left, right| return_key(left).cmp(&return_key(right)));
 
         if self.steps == 0 {
             return ConflictSet {
@@ -197,33 +225,33 @@ impl<'a> Shrinker<'a> {
             };
         }
 
-        // Remove trailing operations first (in return order), then leading ones, then long runs,
-        // and finally single operations.
+        // Remove trailing operations.
         needed.truncate(self.shortest_prefix(&needed));
         let prefix = needed.clone();
-        if let Some(last) = self.find_invalid_suffix(&needed) {
-            needed = last;
+
+        // Remove leading ones, with a cutoff if possible.
+        if let Some(suffix) = self.find_invalid_suffix(&needed) {
+            needed = suffix;
         }
+        let suffix_len = self.shortest_suffix(&needed);
+        needed.drain(..needed.len() - suffix_len);
 
-        let last =
-            self.min_invalid_count(needed.len(), |count| needed[needed.len() - count..].to_vec());
-        needed.drain(..needed.len() - last);
-
+        // Remove shorter and shorter runs.
         let mut size = needed.len() / 2;
         while size > 1 {
-            needed = self.remove_unneeded(needed, size, false);
+            needed = self.remove_unneeded(needed, size, Direction::EarliestFirst);
             size = (size / 2).min(needed.len() / 2);
         }
 
-        // Only the final pass, over single operations, decides whether the set is minimal.
+        // Remove single operations. Only this final pass decides whether the set is minimal.
         self.is_inconclusive = false;
         let needed = if needed.len() <= SMALL_SET_SIZE {
             // The result depends on the order of removal, so try both directions.
-            let first = self.remove_unneeded(needed.clone(), 1, false);
-            let second = self.remove_unneeded(needed, 1, true);
-            if second.len() < first.len() { second } else { first }
+            let forwards = self.remove_unneeded(needed.clone(), 1, Direction::EarliestFirst);
+            let backwards = self.remove_unneeded(needed, 1, Direction::LatestFirst);
+            if backwards.len() < forwards.len() { backwards } else { forwards }
         } else {
-            self.remove_unneeded(needed, 1, false)
+            self.remove_unneeded(needed, 1, Direction::EarliestFirst)
         };
 
         let steps = self.problem(&needed, None).steps;
@@ -239,6 +267,8 @@ impl<'a> Shrinker<'a> {
         let mut high = returned.len();
         let mut probe_len = high;
 
+        // This is a binary search, except that it first tries the prefix that ends where the last
+        // search got stuck.
         while low + 1 < high {
             if self.has_no_order(&returned[..probe_len]) {
                 high = probe_len;
@@ -253,7 +283,9 @@ impl<'a> Shrinker<'a> {
             } else {
                 // The complete set is known to have no valid order, even if this search did not
                 // prove it.
-                low = if probe_len < high { low.max(probe_len) } else { low };
+                if probe_len < high {
+                    low = low.max(probe_len);
+                }
                 probe_len = low.midpoint(high);
             }
         }
@@ -285,13 +317,13 @@ impl<'a> Shrinker<'a> {
         None
     }
 
-    /// Returns the lowest count for which `subset_of` returns a set without a valid order.
-    fn min_invalid_count(&mut self, count: usize, subset_of: impl Fn(usize) -> Vec<u32>) -> usize {
+    /// Returns the length of the shortest suffix that has no valid order.
+    fn shortest_suffix(&mut self, returned: &[u32]) -> usize {
         let mut low = 0;
-        let mut high = count;
+        let mut high = returned.len();
         while low + 1 < high {
             let middle = low.midpoint(high);
-            if self.has_no_order(&subset_of(middle)) {
+            if self.has_no_order(&returned[returned.len() - middle..]) {
                 high = middle;
             } else {
                 low = middle;
@@ -301,11 +333,19 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Removes every run of `size` operations that is not needed.
-    fn remove_unneeded(&mut self, mut subset: Vec<u32>, size: usize, backwards: bool) -> Vec<u32> {
+    fn remove_unneeded(
+        &mut self,
+        mut subset: Vec<u32>,
+        size: usize,
+        direction: Direction,
+    ) -> Vec<u32> {
         let mut done = 0;
         while done < subset.len() && self.steps > 0 {
             let end = (done + size).min(subset.len());
-            let range = if backwards { subset.len() - end..subset.len() - done } else { done..end };
+            let range = match direction {
+                Direction::EarliestFirst => done..end,
+                Direction::LatestFirst => subset.len() - end..subset.len() - done,
+            };
             let mut rest = subset.clone();
             rest.drain(range);
             if self.has_no_order(&rest) {
@@ -317,7 +357,3 @@ impl<'a> Shrinker<'a> {
         subset
     }
 }
-
-/// For sets up to this size, single operations are removed in two different orders and the smaller
-/// result is kept.
-const SMALL_SET_SIZE: usize = 24;

@@ -10,6 +10,7 @@ use super::history::History;
 use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
 use raftlab_types::sorted::sort_indexes;
 use rustc_hash::FxHashMap;
+use std::ops::Range;
 
 /// The maximum total length of observed values to search for appended strings.
 const MAX_SEARCHED_BYTES: usize = 1 << 20;
@@ -57,8 +58,8 @@ pub(crate) struct Values<'a> {
 pub(crate) enum BeforeAppend {
     /// The value does not end with any appended string.
     NotAppended,
-    /// The value was formed by appending the given string to the given value.
-    Unique(u32, Symbol),
+    /// The value was formed by appending the string with the number `text` to `before`.
+    Unique { text: u32, before: Symbol },
     /// There are several possibilities.
     Ambiguous,
 }
@@ -97,6 +98,7 @@ impl<'a> Values<'a> {
             before_append: FxHashMap::default(),
         };
 
+        // Create the symbols of the observed values first, so that they follow their positions.
         for position in 0..values.len() {
             let text = values.text(position);
             let range = if has_appends {
@@ -117,7 +119,7 @@ impl<'a> Values<'a> {
 
     /// Returns the position of a value among the observed ones, if it was observed.
     pub(crate) fn position(&self, symbol: Symbol) -> Option<u32> {
-        (1..=self.len()).contains(&symbol).then(|| symbol - 1)
+        if (1..=self.len()).contains(&symbol) { Some(symbol - 1) } else { None }
     }
 
     /// Returns the observed value at a position.
@@ -131,9 +133,9 @@ impl<'a> Values<'a> {
     }
 
     /// Returns the range of the observed values that start with this one, by position.
-    pub(crate) fn extensions(&self, symbol: Symbol) -> (u32, u32) {
+    pub(crate) fn extensions(&self, symbol: Symbol) -> Range<u32> {
         let prefix = &self.prefixes[symbol as usize];
-        (prefix.from, prefix.to)
+        prefix.from..prefix.to
     }
 
     /// Returns the last return of an operation that observes a value with this prefix. After that,
@@ -216,32 +218,42 @@ impl<'a> Values<'a> {
         }
     }
 
+    /// Returns what a value was before its last append.
     pub(crate) fn before_append(&mut self, symbol: Symbol) -> BeforeAppend {
         if let Some(cached) = self.before_append.get(&symbol) {
             return *cached;
         }
-
-        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
-        let mut result = BeforeAppend::NotAppended;
-        if from < to {
-            let text = self.text(from).get(..length).unwrap_or("");
-            let ends = self.append_lengths.iter().filter_map(|size| {
-                let start = length.checked_sub(*size)?;
-                Some((start, *self.appends.get(text.get(start..)?)?))
-            });
-            let ends: Vec<(usize, u32)> = ends.collect();
-            result = match ends[..] {
-                [] => BeforeAppend::NotAppended,
-                [(start, number)] => {
-                    let range = self.range(0, self.len(), 0, &text[..start]);
-                    BeforeAppend::Unique(number, self.prefix_symbol(range, start))
-                }
-                _ => BeforeAppend::Ambiguous,
-            };
-        }
-
+        let result = self.undo_append(symbol);
         self.before_append.insert(symbol, result);
         result
+    }
+
+    fn undo_append(&mut self, symbol: Symbol) -> BeforeAppend {
+        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
+        if from >= to {
+            return BeforeAppend::NotAppended;
+        }
+        let value = self.text(from).get(..length).unwrap_or("");
+
+        // Find the appended strings that the value ends with, and where each of them starts.
+        let mut suffixes = Vec::new();
+        for size in &self.append_lengths {
+            if let Some(start) = length.checked_sub(*size)
+                && let Some(suffix) = value.get(start..)
+                && let Some(number) = self.appends.get(suffix)
+            {
+                suffixes.push((start, *number));
+            }
+        }
+
+        match suffixes[..] {
+            [] => BeforeAppend::NotAppended,
+            [(start, text)] => {
+                let range = self.range(0, self.len(), 0, &value[..start]);
+                BeforeAppend::Unique { text, before: self.prefix_symbol(range, start) }
+            }
+            _ => BeforeAppend::Ambiguous,
+        }
     }
 
     /// For each appended string, returns the last time that a value containing it is observed, or
@@ -254,14 +266,17 @@ impl<'a> Values<'a> {
 
         let mut until: FxHashMap<u32, u32> =
             self.appends.values().map(|number| (*number, 0)).collect();
-        for (position, last) in (0..).zip(&self.until) {
+        // Look up every substring of every observed value that is as long as an appended string.
+        for (position, last_observed) in (0..).zip(&self.until) {
             let text = self.text(position);
-            for (start, length) in (0..text.len())
-                .flat_map(|start| self.append_lengths.iter().map(move |size| (start, size)))
-            {
-                let part = text.get(start..start + length);
-                if let Some(until) = part.and_then(|part| until.get_mut(self.appends.get(part)?)) {
-                    *until = (*until).max(*last);
+            for start in 0..text.len() {
+                for length in &self.append_lengths {
+                    if let Some(part) = text.get(start..start + length)
+                        && let Some(number) = self.appends.get(part)
+                        && let Some(until) = until.get_mut(number)
+                    {
+                        *until = (*until).max(*last_observed);
+                    }
                 }
             }
         }

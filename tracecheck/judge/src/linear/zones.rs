@@ -18,16 +18,30 @@ use super::keys::{Action, KeyOperation};
 struct Cluster {
     /// The put; `NONE` for the initial value, or if the put has not been seen yet.
     put: u32,
-    /// The put's invocation and return times.
-    put_times: (u64, u64),
+    put_invoked: u64,
+    put_returned: u64,
     /// A get; `NONE` if there is none.
     get: u32,
-    /// The earliest return: its time and operation.
-    first_return: (u64, u32),
-    /// The latest invocation: its time and operation.
-    last_invocation: (u64, u32),
+    first_return: Instant,
+    last_invocation: Instant,
 }
 
+/// The time at which an operation was invoked or returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Instant {
+    time: u64,
+    operation: u32,
+}
+
+/// An interval throughout which the key held one cluster's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ForwardZone {
+    start: u64,
+    end: u64,
+    cluster: u32,
+}
+
+/// The index of no operation.
 const NONE: u32 = u32::MAX;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,24 +61,23 @@ pub(super) struct Zones {
     cluster_by_value: Vec<(u32, u32)>,
     round: u32,
     clusters: Vec<Cluster>,
-    forward_zones: Vec<(u64, u64, u32)>,
+    forward_zones: Vec<ForwardZone>,
 }
 
 impl Zones {
-    /// Returns the cluster of a value.
+    /// Returns the cluster of a value, creating it if the current key has none yet.
     fn cluster(&mut self, value: u32) -> &mut Cluster {
         let (round, number) = &mut self.cluster_by_value[value as usize];
         if *round != self.round {
             *round = self.round;
             *number = u32::try_from(self.clusters.len()).expect("operation indexes fit in 32 bits");
-            let first_return = (u64::MAX, NONE);
-            let last_invocation = (0, NONE);
             self.clusters.push(Cluster {
                 put: NONE,
-                put_times: (0, 0),
+                put_invoked: 0,
+                put_returned: 0,
                 get: NONE,
-                first_return,
-                last_invocation,
+                first_return: Instant { time: u64::MAX, operation: NONE },
+                last_invocation: Instant { time: 0, operation: NONE },
             });
         }
         &mut self.clusters[*number as usize]
@@ -77,9 +90,10 @@ impl Zones {
         self.clusters.clear();
 
         // The initial value exists before all operations.
-        self.cluster(history.initial).first_return = (0, NONE);
-        for operation in operations {
-            if operation.action != Action::Nothing && !self.add(operation) {
+        self.cluster(history.initial).first_return = Instant { time: 0, operation: NONE };
+        for operation in operations.iter().filter(|operation| operation.action != Action::Nothing) {
+            let is_supported = self.add(operation);
+            if !is_supported {
                 return ZoneVerdict::Inapplicable;
             }
         }
@@ -101,64 +115,72 @@ impl Zones {
         if action == Action::Get {
             cluster.get = index;
         } else if cluster.put == NONE {
-            (cluster.put, cluster.put_times) = (index, (invoked, returned));
+            cluster.put = index;
+            cluster.put_invoked = invoked;
+            cluster.put_returned = returned;
         } else {
             return false;
         }
 
-        cluster.first_return = cluster.first_return.min((returned, index));
-        cluster.last_invocation = cluster.last_invocation.max((invoked, index));
+        cluster.first_return =
+            cluster.first_return.min(Instant { time: returned, operation: index });
+        cluster.last_invocation =
+            cluster.last_invocation.max(Instant { time: invoked, operation: index });
         true
     }
 
     /// Finds a get of a value that was never put, or that returned before the put was invoked.
     fn find_get_before_put(&self) -> Option<Vec<u32>> {
-        self.clusters.iter().skip(1).find_map(|cluster| {
+        // The first cluster is that of the initial value, which needs no put.
+        for cluster in self.clusters.iter().skip(1) {
             if cluster.put == NONE {
                 return Some(vec![cluster.get]);
             }
-            let (returned, get) = cluster.first_return;
-            (returned < cluster.put_times.0).then(|| vec![cluster.put, get])
-        })
+            if cluster.first_return.time < cluster.put_invoked {
+                return Some(vec![cluster.put, cluster.first_return.operation]);
+            }
+        }
+        None
     }
 
     /// Finds two clusters, each of which would have to end before the other begins.
     fn find_overlap(&mut self) -> Option<Vec<u32>> {
         self.forward_zones.clear();
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
-            let (from, to) = (cluster.first_return.0, cluster.last_invocation.0);
-            if from < to {
-                self.forward_zones.push((from, to, number));
+            let (start, end) = (cluster.first_return.time, cluster.last_invocation.time);
+            if start < end {
+                self.forward_zones.push(ForwardZone { start, end, cluster: number });
             }
         }
         self.forward_zones.sort_unstable();
 
-        let conflict_between = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
-        // The zones are sorted by start, so if any two overlap, two adjacent ones do.
+        // Look for two forward zones that overlap. They are sorted by start, so if any two do, two
+        // adjacent ones do.
         for pair in self.forward_zones.windows(2) {
-            if pair[1].0 < pair[0].1 {
-                return conflict_between(pair[0].2, pair[1].2);
+            if pair[1].start < pair[0].end {
+                return Some(self.witnesses(pair[0].cluster, pair[1].cluster));
             }
         }
 
+        // Look for another zone that lies within a forward zone.
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
-            let (first, last) = (cluster.first_return.0, cluster.last_invocation.0);
+            let (start, end) = (cluster.last_invocation.time, cluster.first_return.time);
+            let is_forward = end < start;
             // A put that never returned and whose value was never read may not have happened.
             let is_unused =
-                cluster.get == NONE && (cluster.put == NONE || cluster.put_times.1 == u64::MAX);
-            if first < last || is_unused {
+                cluster.get == NONE && (cluster.put == NONE || cluster.put_returned == u64::MAX);
+            if is_forward || is_unused {
                 continue;
             }
 
             // The forward zones do not overlap, so of those that start before this zone, the last
             // to start is also the last to end.
-            let before = self.forward_zones.partition_point(|(from, _, _)| *from < last);
-            let zone = before.checked_sub(1).map(|index| self.forward_zones[index]);
-            if let Some((_, to, other)) = zone
-                && first < to
-                && other != number
+            let count = self.forward_zones.partition_point(|zone| zone.start < start);
+            if let Some(zone) = self.forward_zones[..count].last()
+                && end < zone.end
+                && zone.cluster != number
             {
-                return conflict_between(other, number);
+                return Some(self.witnesses(zone.cluster, number));
             }
         }
 
@@ -167,15 +189,13 @@ impl Zones {
 
     /// Returns the operations that show where two clusters begin and end, and the puts of their
     /// values.
-    fn witnesses(&self, clusters: &[u32]) -> Vec<u32> {
-        let mut witnesses: Vec<u32> = clusters
-            .iter()
-            .flat_map(|number| {
-                let cluster = &self.clusters[*number as usize];
-                [cluster.put, cluster.first_return.1, cluster.last_invocation.1]
-            })
-            .filter(|index| *index != NONE)
-            .collect();
+    fn witnesses(&self, cluster: u32, other_cluster: u32) -> Vec<u32> {
+        let mut witnesses = Vec::new();
+        for number in [cluster, other_cluster] {
+            let Cluster { put, first_return, last_invocation, .. } = self.clusters[number as usize];
+            witnesses.extend([put, first_return.operation, last_invocation.operation]);
+        }
+        witnesses.retain(|index| *index != NONE);
         witnesses.sort_unstable();
         witnesses.dedup();
         witnesses

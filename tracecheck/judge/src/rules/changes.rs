@@ -41,7 +41,7 @@ impl Rule for CommittedChanges {
         let used = cx.members.used_between(server, arrival.saturating_add(1), u64::MAX);
         let matching = used
             .iter()
-            .find(|period| period.configuration == requested && cx.members.is_kept(period, log));
+            .find(|period| period.configuration == requested && cx.members.is_in_log(period, log));
         let problem = match matching {
             Some(period) if period.index <= state.commit_index => return tally.met(),
             Some(period) => format!(

@@ -67,36 +67,37 @@ impl Rule for ClientStarts {
             return;
         }
 
+        // KvslibStart must be the first record, and the first record must be KvslibStart.
         let first = *self.first_records.get_or_insert_with(node, || at);
-        match (starts, first == at) {
-            (true, true) => tally.met(),
-            (false, false) => {}
-            _ if first.seq > 1 || first.inc > 1 => {
-                tally.unknown(|| {
-                    format!(
-                        "the first records of {node} are missing, possibly including its \
-                         KvslibStart"
-                    )
-                });
-            }
-            (true, false) => {
-                let failure = Failure::new(
-                    format!("{node} recorded KvslibStart twice."),
-                    format!(
-                        "{node} should have recorded it only once. A new client needs a new number."
-                    ),
-                );
-                tally
-                    .fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
-            }
-            (false, true) => {
-                let action = record.event.action().name();
-                let failure = Failure::new(
-                    format!("The first record of {node} is {action}, not KvslibStart."),
-                    format!("{node} should have recorded KvslibStart first."),
-                );
-                tally.fail(failure.shown_by(at, "its first record"));
-            }
+        let is_first = first == at;
+        if starts && is_first {
+            return tally.met();
+        }
+        if !starts && !is_first {
+            return;
+        }
+
+        if first.seq > 1 || first.inc > 1 {
+            tally.unknown(|| {
+                format!(
+                    "the first records of {node} are missing, possibly including its KvslibStart"
+                )
+            });
+        } else if starts {
+            let failure = Failure::new(
+                format!("{node} recorded KvslibStart twice."),
+                format!(
+                    "{node} should have recorded it only once. A new client needs a new number."
+                ),
+            );
+            tally.fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
+        } else {
+            let action = record.event.action().name();
+            let failure = Failure::new(
+                format!("The first record of {node} is {action}, not KvslibStart."),
+                format!("{node} should have recorded KvslibStart first."),
+            );
+            tally.fail(failure.shown_by(at, "its first record"));
         }
     }
 }
@@ -120,8 +121,13 @@ is still running; not recording KvslibStop if the client was never used.",
 
 #[derive(Default)]
 struct ClientStops {
-    /// Each client's last record and its KvslibStop.
-    clients: SortedMap<Node, (Stamp, Option<Stamp>)>,
+    clients: SortedMap<Node, Client>,
+}
+
+struct Client {
+    last_record: Stamp,
+    /// Its KvslibStop.
+    stopped: Option<Stamp>,
 }
 
 impl Rule for ClientStops {
@@ -141,11 +147,12 @@ impl Rule for ClientStops {
             return;
         }
 
-        let (last, stopped) = self.clients.get_or_insert_with(node, || (at, None));
-        *last = at;
-        let Some(first) = *stopped else {
+        let client =
+            self.clients.get_or_insert_with(node, || Client { last_record: at, stopped: None });
+        client.last_record = at;
+        let Some(first) = client.stopped else {
             if stops {
-                *stopped = Some(at);
+                client.stopped = Some(at);
                 tally.met();
             }
             return;
@@ -168,7 +175,10 @@ impl Rule for ClientStops {
             return;
         }
 
-        for (node, (last, _)) in self.clients.iter().filter(|(_, (_, stopped))| stopped.is_none()) {
+        for (node, client) in self.clients.iter() {
+            if client.stopped.is_some() {
+                continue;
+            }
             if cx.lost_tails && cx.describe_missing_from(*node).is_none() {
                 return tally
                     .unknown(|| format!("the last records of {node} may not have been written"));
@@ -178,7 +188,7 @@ impl Rule for ClientStops {
                 format!("The run completed, but {node} did not record KvslibStop."),
                 format!("{node} should have recorded KvslibStop when it was stopped."),
             );
-            let failure = failure.shown_by(*last, "its last record");
+            let failure = failure.shown_by(client.last_record, "its last record");
             tally.fail_unless_missing(cx.describe_missing_from(*node), "its KvslibStop", failure);
         }
     }

@@ -1,11 +1,11 @@
 //! A server sends nothing that depends on unsynced data (D1).
 
-use crate::context::{Context, DiskState, Write};
+use crate::context::{Context, DiskState, Replica, Write};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::{message_name, server_or_none};
+use crate::wording::message_name;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
-use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp};
+use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp, Term};
 
 pub(crate) const D1: RuleInfo = RuleInfo {
     id: "D1",
@@ -45,126 +45,181 @@ struct UnsyncedData {
     write: Option<Stamp>,
 }
 
-impl SyncBeforeSend {
-    /// Returns any data that the message depends on but that is not on disk yet. `snapshot` is the
-    /// last index of the snapshot that the message acknowledges.
-    fn find_unsynced(
-        cx: &Context,
-        server: Server,
-        record: &Record,
-        disk: &DiskState,
-        snapshot: Option<Index>,
-    ) -> Option<UnsyncedData> {
-        let Event::Send { kind, term, votes_for, match_index, .. } = record.event else {
+/// A message that a server sends, and what is on its disk at that moment.
+struct Outgoing<'a> {
+    server: Server,
+    kind: Kind,
+    term: Term,
+    /// The candidate that the message grants a vote to.
+    votes_for: Option<Server>,
+    /// The index up to which it acknowledges entries.
+    match_index: Option<Index>,
+    /// The last index of the snapshot that it acknowledges.
+    snapshot: Option<Index>,
+    disk: DiskState,
+    replica: Option<&'a Replica>,
+}
+
+impl Outgoing<'_> {
+    /// Returns any data that the message depends on but that is not on disk yet.
+    fn find_unsynced(&self) -> Option<UnsyncedData> {
+        // The term must be on disk. A pre-vote reply is exempt: if it is granted, it carries the
+        // candidate's term, which the voter does not adopt.
+        if self.disk.term < self.term && self.kind != Kind::PreVoteReply {
+            return Some(self.unsynced_term());
+        }
+
+        // Check the rest only if the disk is in the message's term. Once it has a later term, the
+        // server cannot vote in this one again, and acknowledged entries may have been replaced.
+        if self.disk.term != self.term {
             return None;
-        };
+        }
+        self.check_vote().or_else(|| self.check_snapshot()).or_else(|| self.check_entries())
+    }
 
-        let replica = cx.replica(server);
-        let find_pending = |is_match: &dyn Fn(&Write) -> bool| {
-            replica.and_then(|replica| replica.pending_write(is_match))
-        };
-
-        // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the
-        // voter does not adopt.
-        if disk.term < term && kind != Kind::PreVoteReply {
-            let text = format!(
+    /// Describes a message whose term is not on disk.
+    fn unsynced_term(&self) -> UnsyncedData {
+        let term = self.term;
+        UnsyncedData {
+            text: format!(
                 "sent {} in term {term} while its disk still had term {}",
-                message_name(kind),
-                disk.term
-            );
-            let write = find_pending(
-                &|write| matches!(write, Write::Vote((written, _)) if *written >= term),
-            );
-            return Some(UnsyncedData { text, required: format!("term {term}"), write });
+                message_name(self.kind),
+                self.disk.term
+            ),
+            required: format!("term {term}"),
+            write: self.pending_write(
+                |write| matches!(write, Write::Vote((written, _)) if *written >= term),
+            ),
         }
+    }
 
-        // The disk already has a later term. A vote in the earlier term cannot be repeated, and
-        // entries acknowledged in that term may have been replaced since.
-        if disk.term != term {
+    /// Checks that a granted vote is on disk. A vote request implies the sender's vote for itself.
+    fn check_vote(&self) -> Option<UnsyncedData> {
+        let term = self.term;
+        let candidate = match self.votes_for {
+            Some(candidate) => candidate,
+            None if self.kind == Kind::VoteRequest => self.server,
+            None => return None,
+        };
+        if self.disk.voted_for == Some(candidate) {
             return None;
         }
 
-        let vote = votes_for.or((kind == Kind::VoteRequest).then_some(server));
-        if let Some(candidate) = vote.filter(|candidate| disk.voted_for != Some(*candidate)) {
-            let on_disk = match disk.voted_for {
-                None => "that vote was on disk".to_owned(),
-                other => format!(
-                    "that vote was on disk; the disk held a vote for {}",
-                    server_or_none(other)
-                ),
-            };
-            let text = if kind == Kind::VoteRequest {
-                format!("requested votes in term {term} before its vote for itself was on disk")
-            } else {
-                format!("sent its vote for {candidate} in term {term} before {on_disk}")
-            };
-            let write = find_pending(&|write| *write == Write::Vote((term, Some(candidate))));
-            return Some(UnsyncedData {
-                text,
-                required: format!("the vote for {candidate} in term {term}"),
-                write,
-            });
-        }
-
-        let find_covering_write = |upto: Index| {
-            find_pending(&|write| match write {
-                Write::Entries { from, slots } => {
-                    (*from..from + slots.len() as Index).contains(&upto)
-                }
-                Write::Snapshot { index, .. } => *index >= upto,
-                Write::Vote(_) | Write::Compact { .. } => false,
-            })
+        let text = if self.kind == Kind::VoteRequest {
+            format!("requested votes in term {term} before its vote for itself was on disk")
+        } else if let Some(other) = self.disk.voted_for {
+            format!(
+                "sent its vote for {candidate} in term {term} before that vote was on disk; the \
+                 disk held a vote for {other}"
+            )
+        } else {
+            format!("sent its vote for {candidate} in term {term} before that vote was on disk")
         };
+        Some(UnsyncedData {
+            text,
+            required: format!("the vote for {candidate} in term {term}"),
+            write: self.pending_write(|write| *write == Write::Vote((term, Some(candidate)))),
+        })
+    }
 
-        if let Some(upto) = snapshot.filter(|upto| disk.last_index < *upto) {
-            let text = format!(
+    /// Checks that the disk reaches the end of an acknowledged snapshot.
+    fn check_snapshot(&self) -> Option<UnsyncedData> {
+        let upto = self.snapshot?;
+        if self.disk.last_index >= upto {
+            return None;
+        }
+        Some(UnsyncedData {
+            text: format!(
                 "acknowledged the snapshot up to entry {upto} while its disk had entries only up \
                  to {}",
-                disk.last_index
-            );
-            return Some(UnsyncedData {
-                text,
-                required: format!("the snapshot up to entry {upto}"),
-                write: find_covering_write(upto),
-            });
-        }
+                self.disk.last_index
+            ),
+            required: format!("the snapshot up to entry {upto}"),
+            write: self.pending_write_of_entry(upto),
+        })
+    }
 
-        let matched = match_index.filter(|_| kind.is_reply())?;
-        if disk.last_index < matched {
-            let text = format!(
-                "acknowledged entries up to {matched} while its disk had entries only up to {}",
-                disk.last_index
-            );
+    /// Checks that the acknowledged entries are on disk.
+    fn check_entries(&self) -> Option<UnsyncedData> {
+        let matched = self.match_index?;
+        if !self.kind.is_reply() {
+            return None;
+        }
+        if self.disk.last_index < matched {
             return Some(UnsyncedData {
-                text,
+                text: format!(
+                    "acknowledged entries up to {matched} while its disk had entries only up to {}",
+                    self.disk.last_index
+                ),
                 required: format!("entry {matched}"),
-                write: find_covering_write(matched),
+                write: self.pending_write_of_entry(matched),
             });
         }
 
         // The disk has enough entries, but the entry at this index must be the acknowledged one,
         // not an older one that it replaced.
-        let replica = replica.filter(|replica| replica.is_known())?;
-        let confirmed = replica.confirmed_term?;
-        let durable_term = replica
-            .durable()
-            .log
-            .term_at(matched)
-            .filter(|durable_term| *durable_term != confirmed)?;
-
-        let text = format!(
-            "acknowledged entries up to {matched} while entry {matched} on its disk had term \
-             {durable_term}"
-        );
+        let replica = self.replica.filter(|replica| replica.is_known())?;
+        let confirmed_term = replica.confirmed_term?;
+        let durable_term = replica.durable().log.term_at(matched)?;
+        if durable_term == confirmed_term {
+            return None;
+        }
         Some(UnsyncedData {
-            text,
-            required: format!("entry {matched} of term {confirmed}"),
-            write: find_covering_write(matched),
+            text: format!(
+                "acknowledged entries up to {matched} while entry {matched} on its disk had term \
+                 {durable_term}"
+            ),
+            required: format!("entry {matched} of term {confirmed_term}"),
+            write: self.pending_write_of_entry(matched),
         })
     }
 
-    /// Returns the last index of the snapshot that this reply acknowledges.
-    fn confirmed_snapshot(&mut self, server: Server, record: &Record) -> Option<Index> {
+    fn pending_write(&self, is_match: impl Fn(&Write) -> bool) -> Option<Stamp> {
+        self.replica?.pending_write(is_match)
+    }
+
+    /// Returns the first unsynced write that contains an entry, or a snapshot that covers it.
+    fn pending_write_of_entry(&self, entry: Index) -> Option<Stamp> {
+        self.pending_write(|write| match write {
+            Write::Entries { from, slots } => (*from..from + slots.len() as Index).contains(&entry),
+            Write::Snapshot { index, .. } => *index >= entry,
+            Write::Vote(_) | Write::Compact { .. } => false,
+        })
+    }
+
+    /// Describes the violation. `answered` is the record in which the server created a reply in its
+    /// current step.
+    fn failure(&self, data: UnsyncedData, answered: Option<Stamp>) -> Failure {
+        let server = self.server;
+        let UnsyncedData { text, required, write } = data;
+        let failure = |expected: String| {
+            Failure::new(format!("{server} {text}."), expected)
+                .shown_by(self.disk.at, "the last known state of its disk")
+        };
+
+        let Some(write) = write else {
+            return failure(format!(
+                "{server} should have written and synced {required} before sending the message."
+            ));
+        };
+        match answered {
+            Some(answered) if self.kind.is_reply() && write > answered => failure(format!(
+                "{server} should have written {required} before replying: a reply waits only for \
+                 the writes that precede it."
+            ))
+            .shown_by(answered, "the core emits its reply")
+            .shown_by(write, "the core emits this write after the reply"),
+            _ => failure(format!(
+                "{server} should have delayed the message until {required} had been synced to disk."
+            )),
+        }
+    }
+}
+
+impl SyncBeforeSend {
+    /// Pairs snapshot chunks with their replies. If the record is a reply that acknowledges a whole
+    /// snapshot, returns the snapshot's last index.
+    fn track_snapshot_chunks(&mut self, server: Server, record: &Record) -> Option<Index> {
         match record.event {
             Event::Recv {
                 kind: Kind::InstallRequest,
@@ -177,7 +232,7 @@ impl SyncBeforeSend {
             }
             Event::Send { kind: Kind::InstallReply, to, says, .. } => {
                 let upto = self.chunks.get_mut(&(server, record.at.inc, to))?.pop_front();
-                upto.filter(|_| says == Some(Says::Installed))
+                if says == Some(Says::Installed) { upto } else { None }
             }
             _ => None,
         }
@@ -186,9 +241,16 @@ impl SyncBeforeSend {
 
 impl Rule for SyncBeforeSend {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record).filter(|_| cx.real_disks) else { return };
-        let snapshot = self.confirmed_snapshot(server, record);
-        let Event::Send { kind, to, .. } = record.event else { return };
+        if !cx.real_disks {
+            return;
+        }
+        let Some(server) = cx.judged(record) else { return };
+        let snapshot = self.track_snapshot_chunks(server, record);
+
+        // Judge every message except a request for pre-votes, which promises nothing.
+        let Event::Send { kind, to, term, votes_for, match_index, .. } = record.event else {
+            return;
+        };
         if kind == Kind::PreVoteRequest {
             return;
         }
@@ -199,37 +261,13 @@ impl Rule for SyncBeforeSend {
                 format!("the trace does not show what {server} had on its disk when it started")
             });
         };
+        let replica = cx.replica(server);
+        let message =
+            Outgoing { server, kind, term, votes_for, match_index, snapshot, disk, replica };
+        let Some(unsynced) = message.find_unsynced() else { return tally.met() };
 
-        let Some(UnsyncedData { text, required, write }) =
-            Self::find_unsynced(cx, server, record, &disk, snapshot)
-        else {
-            return tally.met();
-        };
-
-        let answered = view.and_then(|view| view.answered).filter(|_| kind.is_reply());
-        let late_write = write.filter(|write| answered.is_some_and(|answered| *write > answered));
-        let expected = match (write, late_write) {
-            (_, Some(_)) => format!(
-                "{server} should have written {required} before replying: a reply waits only for \
-                 the writes that precede it."
-            ),
-            (Some(_), None) => {
-                format!(
-                    "{server} should have delayed the message until {required} had been synced to \
-                     disk."
-                )
-            }
-            (None, _) => {
-                format!(
-                    "{server} should have written and synced {required} before sending the message."
-                )
-            }
-        };
-
-        let failure = Failure::new(format!("{server} {text}."), expected)
-            .shown_by(disk.at, "the last known state of its disk")
-            .shown_by_all(late_write.and(answered).map(|at| (at, "the core emits its reply")))
-            .shown_by_all(late_write.map(|at| (at, "the core emits this write after the reply")))
+        let failure = message
+            .failure(unsynced, view.and_then(|view| view.answered))
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
     }

@@ -5,6 +5,7 @@ use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use tracecheck_schema::{
     Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest,
 };
@@ -58,35 +59,86 @@ struct Executions {
 #[derive(Default)]
 struct Progress {
     inc: u32,
-    /// Entries that Raft has applied but the service has not yet executed: index, digest and Apply
-    /// record.
-    pending: VecDeque<(Index, u64, Stamp)>,
+    /// Entries that Raft has applied but the service has not yet executed.
+    pending: VecDeque<Applied>,
     /// Whether any applied entries were dropped because of the limit.
     overflowed: bool,
     /// The last index that it executed or restored.
     last_executed: Index,
-    /// The index of the last snapshot that it restored.
-    restored: Option<Index>,
+    /// The last snapshot that it restored.
+    restored: Option<Restore>,
 }
 
-/// Reports an execution that does not match the next entry that Raft applied. A service without
-/// Raft may execute anything.
-fn check_apply_order(
-    cx: &Context,
-    progress: &mut Progress,
-    server: Server,
-    (index, operation): (Index, u64),
-) -> Option<Failure> {
-    cx.server(server).and_then(|view| view.state)?;
+/// An Apply record.
+#[derive(Clone, Copy)]
+struct Applied {
+    index: Index,
+    /// The digest of the entry's operation.
+    operation: u64,
+    at: Stamp,
+}
 
-    let first = progress.pending.front().copied();
-    if first.is_some_and(|(applied, _, _)| applied <= index) {
-        progress.pending.pop_front();
+/// The snapshot that a service's state came from.
+#[derive(Clone, Copy)]
+struct Restore {
+    /// The last index that the snapshot covers.
+    upto: Index,
+    /// Whether the server had restarted before it restored the snapshot.
+    is_after_restart: bool,
+}
+
+impl Restore {
+    /// Says when the server obtained the snapshot, as a phrase to append to a clause.
+    fn describe_time(self) -> &'static str {
+        if self.is_after_restart {
+            " after the restart"
+        } else {
+            " after it had installed a snapshot"
+        }
     }
 
-    match first {
-        Some((applied, digest, _)) if (applied, digest) == (index, operation) => None,
-        Some((applied, _, at)) if applied == index => {
+    /// Says what the snapshot should have contained, as a phrase to append to a clause.
+    fn describe_omission(self) -> String {
+        format!(": the snapshot up to entry {} should contain each client's last result", self.upto)
+    }
+}
+
+impl Progress {
+    /// Removes the next entry that Raft applied from the queue, and checks that it is the one that
+    /// the service has executed.
+    fn check_apply_order(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        index: Index,
+        operation: u64,
+    ) -> Option<Failure> {
+        // A server that records no state runs no Raft, so its service may execute anything.
+        cx.server(server)?.state?;
+
+        let Some(next) = self.pending.front().copied().filter(|next| next.index <= index) else {
+            // The matching Apply may have been dropped from the queue.
+            if self.overflowed {
+                return None;
+            }
+            return Some(Failure::new(
+                format!("{server} executed entry {index} without a matching Apply from Raft."),
+                format!("{server} should have executed entry {index} once, when Raft applied it."),
+            ));
+        };
+        self.pending.pop_front();
+
+        if next.index < index {
+            let skipped = next.index;
+            let failure = Failure::new(
+                format!("{server} executed entry {index} before entry {skipped}."),
+                format!("{server} should have executed entry {skipped} first."),
+            );
+            return Some(
+                failure.shown_by(next.at, format!("applied but not executed: entry {skipped}")),
+            );
+        }
+        if next.operation != operation {
             let failure = Failure::new(
                 format!(
                     "{server} executed a different operation at index {index} from the one that \
@@ -97,21 +149,9 @@ fn check_apply_order(
                      {index}."
                 ),
             );
-            Some(failure.shown_by(at, "applied"))
+            return Some(failure.shown_by(next.at, "applied"));
         }
-        Some((applied, _, at)) if applied < index => {
-            let failure = Failure::new(
-                format!("{server} executed entry {index} before entry {applied}."),
-                format!("{server} should have executed entry {applied} first."),
-            );
-            Some(failure.shown_by(at, format!("applied but not executed: entry {applied}")))
-        }
-        // The matching Apply may have been dropped from the queue.
-        _ if progress.overflowed => None,
-        _ => Some(Failure::new(
-            format!("{server} executed entry {index} without a matching Apply from Raft."),
-            format!("{server} should have executed entry {index} once, when Raft applied it."),
-        )),
+        None
     }
 }
 
@@ -124,8 +164,7 @@ struct Execution<'a> {
     op: Op,
     call: &'a KvCall,
     outcome: &'a KvOutcome,
-    /// The index of the snapshot that the server restored, and the server's incarnation.
-    restored: Option<(Index, u32)>,
+    restored: Option<Restore>,
 }
 
 impl Execution<'_> {
@@ -158,127 +197,137 @@ impl Execution<'_> {
             answer if answer.accepts(outcome) => return None,
             ExpectedOutcome::Any => return None,
             ExpectedOutcome::Exactly(expected) => contrast(outcome, expected),
-            ExpectedOutcome::Either(first, second) => {
-                let (actual, first_text) = contrast(outcome, first);
-                let other = contrast(outcome, second).1;
-                (
-                    actual,
-                    if first_text == other {
-                        first_text
-                    } else {
-                        format!("{first_text} or {other}")
-                    },
-                )
+            ExpectedOutcome::Either(stored, current) => {
+                let (actual, mut expected) = contrast(outcome, stored);
+                let (_, alternative) = contrast(outcome, current);
+                if alternative != expected {
+                    expected = format!("{expected} or {alternative}");
+                }
+                (actual, expected)
             }
         };
 
-        let call_text = format_call(call);
-        let action =
-            format!("{server} executed entry {index}, {op} (`{call_text}`), and returned {actual}");
-
+        // A retried write must return its first result.
         if entry.first != index && !call.is_get() {
-            let first = entry.first;
-            let after =
-                restored.filter(|(upto, _)| (first..index).contains(upto)).map(describe_restore);
-            let (since, reason) = after.unwrap_or_default();
-            // The write is known to have taken effect again only if a swap that failed the first
-            // time now succeeds, or if a later result reveals it.
-            let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
-            let (repeat, causes) = if has_effect {
-                let repeat = format!(
-                    "executed {op} (`{call_text}`) again{since}, as entry {index}, and returned \
-                     {actual}"
-                );
-                (repeat, "")
-            } else {
-                let repeat = format!(
-                    "returned {actual} for a repeat of {op} (`{call_text}`){since}, as entry \
-                     {index}"
-                );
-                let causes = " It may have returned something other than the stored result, or \
-                              executed the operation again.";
-                (repeat, causes)
-            };
-            let failure = Failure::new(
-                format!(
-                    "{server} {repeat}; the first time, as entry {first}, the result was \
-                     {expected}."
-                ),
-                format!(
-                    "{server} should have returned {expected} again without changing any \
-                     data{reason}.{causes}"
-                ),
-            );
-            let first = replay.entry(first).map(|first| (first.at, "executed first"));
-            return Some(failure.shown_by_all(first).with_data_loss(has_effect));
+            return Some(self.wrong_retry_result(entry.first, &actual, &expected, replay));
         }
 
+        // Blame an earlier write if executing it twice explains the result.
+        let call_text = format_call(call);
         if let Some(repeat) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let consequence =
                 format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
             return Some(repeated_write_failure(server, restored, repeat, replay, &consequence));
         }
 
-        let message =
-            format!("{action}, but the correct result at that point in the log is {expected}.");
-        let failure = Failure::new(message, format!("{server} should have returned {expected}."));
+        let failure = Failure::new(
+            format!(
+                "{server} executed entry {index}, {op} (`{call_text}`), and returned {actual}, but \
+                 the correct result at that point in the log is {expected}."
+            ),
+            format!("{server} should have returned {expected}."),
+        );
         // A result of the wrong type, such as "ok" instead of a value, does not show the value of
         // the key.
         let reveals_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
         Some(failure.with_data_loss(reveals_state))
     }
-}
 
-/// Describes how the server obtained the snapshot up to this index, and what the snapshot should
-/// have contained. `inc` is the server's incarnation.
-fn describe_restore((upto, inc): (Index, u32)) -> (&'static str, String) {
-    let since = if inc > 1 { " after the restart" } else { " after it had installed a snapshot" };
-    (since, format!(": the snapshot up to entry {upto} should contain each client's last result"))
+    /// Describes a retried write whose result differs from that of its `first` entry.
+    fn wrong_retry_result(
+        &self,
+        first: Index,
+        actual: &str,
+        expected: &str,
+        replay: &Replay,
+    ) -> Failure {
+        let Execution { server, index, op, outcome, .. } = *self;
+        let call = format_call(self.call);
+
+        // Mention a snapshot between the two entries: it may have lost the client's session.
+        let restored = self.restored.filter(|restore| (first..index).contains(&restore.upto));
+        let since = restored.map_or("", Restore::describe_time);
+        let reason = restored.map(Restore::describe_omission).unwrap_or_default();
+
+        // The write is known to have taken effect again only if a swap that failed the first time
+        // now succeeds, or if a later result reveals it.
+        let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
+        let repeat = if has_effect {
+            format!(
+                "executed {op} (`{call}`) again{since}, as entry {index}, and returned {actual}"
+            )
+        } else {
+            format!("returned {actual} for a repeat of {op} (`{call}`){since}, as entry {index}")
+        };
+        let causes = if has_effect {
+            ""
+        } else {
+            " It may have returned something other than the stored result, or executed the \
+             operation again."
+        };
+
+        Failure::new(
+            format!(
+                "{server} {repeat}; the first time, as entry {first}, the result was {expected}."
+            ),
+            format!(
+                "{server} should have returned {expected} again without changing any \
+                 data{reason}.{causes}"
+            ),
+        )
+        .shown_by_all(replay.entry(first).map(|entry| (entry.at, "executed first")))
+        .with_data_loss(has_effect)
+    }
 }
 
 /// Reports a server that executed a write twice. `consequence` describes the later result that
 /// reveals this, and `restored` is the snapshot that the server's state came from.
 fn repeated_write_failure(
     server: Server,
-    restored: Option<(Index, u32)>,
-    Reexecution { write: (repeated_at, write), alternative }: Reexecution<'_>,
+    restored: Option<Restore>,
+    Reexecution { write, alternative }: Reexecution<'_>,
     replay: &Replay,
     consequence: &str,
 ) -> Failure {
-    let op = write.op;
-    let call = format_call(&write.call);
-    let newer_op =
-        replay.entry(write.first).map(|entry| entry.op).filter(|newer_op| *newer_op != op);
-    let first = replay.first_execution(op).filter(|(first, _)| *first != repeated_at);
-    let restored = restored
-        .filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
-    let (since, reason) = restored.map(describe_restore).unwrap_or_default();
+    let repeated_at = write.index;
+    let op = write.entry.op;
+    let call = format_call(&write.entry.call);
 
+    // Find the write's first entry. There is none if a newer operation of the client overtook it.
+    let first = replay.first_execution(op).filter(|(first, _)| *first != repeated_at);
+
+    // Mention a snapshot between the two entries: it may have lost the client's session.
+    let restored = match first {
+        Some((first, _)) => restored.filter(|restore| (first..repeated_at).contains(&restore.upto)),
+        None => None,
+    };
+    let since = restored.map_or("", Restore::describe_time);
+    let reason = restored.map(Restore::describe_omission).unwrap_or_default();
+
+    // Say what happened.
     let executed = if alternative.is_some() { "may have executed" } else { "executed" };
     let mut message = match first {
         Some((first, _)) if restored.is_some() => format!(
             "{server} {executed} {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
              it had already been executed as entry {first}: {consequence}."
         ),
-        Some((first, _)) => {
-            format!(
-                "{server} {executed} {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
-                 {consequence}."
-            )
-        }
+        Some((first, _)) => format!(
+            "{server} {executed} {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
+             {consequence}."
+        ),
         None => format!(
             "{server} {executed} {op} (`{call}`) as entry {repeated_at}, after a newer operation \
              from the same client: {consequence}."
         ),
     };
-
     if let Some(other) = alternative {
         message += &format!(" Executing the repeat at entry {other} would also explain that.");
     }
-    let note = if alternative.is_some() { "may be executed again" } else { "is executed again" };
 
-    let expected = match newer_op {
-        Some(newer_op) if restored.is_none() => format!(
+    // Say what should have happened. That depends on the client's last operation at the time.
+    let session_op = replay.entry(write.entry.first).map(|entry| entry.op);
+    let expected = match session_op {
+        Some(newer_op) if newer_op != op && restored.is_none() => format!(
             "{server} should have changed nothing at entry {repeated_at}: it had already executed \
              {newer_op}, a newer operation from the same client."
         ),
@@ -288,76 +337,68 @@ fn repeated_write_failure(
         ),
     };
 
-    // Whatever overwrote the client's session was executed in between.
-    let gap_indexes =
-        first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
-    let others = gap_indexes.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
-    let suspect = others
-        .max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get()))
-        .map(|entry| {
-            let client = if entry.op.client_id == op.client_id {
-                "the same client"
-            } else {
-                "another client"
-            };
-            (entry.at, format!("in between: `{}` from {client}", format_call(&entry.call)))
-        });
+    // Show both executions and, unless a snapshot is to blame, a suspect in between.
+    let mut failure = Failure::new(message, expected);
+    if let Some((first, at)) = first {
+        failure = failure.shown_by(at, format!("{op} is first executed"));
+        if restored.is_none() {
+            failure = failure.shown_by_all(find_suspect(replay, op, first + 1..repeated_at));
+        }
+    }
+    let note = if alternative.is_some() { "may be executed again" } else { "is executed again" };
+    failure.shown_by(write.entry.at, format!("{op} {note}"))
+}
 
-    Failure::new(message, expected)
-        .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
-        .shown_by_all(suspect)
-        .shown_by(write.at, format!("{op} {note}"))
+/// Returns a witness for the entry among `indexes` that most likely overwrote the session of the
+/// client of `op`. Prefers entries of the same client, then writes, then later entries.
+fn find_suspect(replay: &Replay, op: Op, indexes: Range<Index>) -> Option<(Stamp, String)> {
+    let others = indexes.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
+    let suspect =
+        others.max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get()))?;
+    let client =
+        if suspect.op.client_id == op.client_id { "the same client" } else { "another client" };
+    Some((suspect.at, format!("in between: `{}` from {client}", format_call(&suspect.call))))
 }
 
 impl Executions {
+    /// Judges an Executed record: its place in the order, its operation and its result.
     fn judge_execution(&mut self, cx: &Context, execution: &Execution<'_>, tally: &mut Tally) {
-        let progress = self.servers.get_mut(execution.server);
-        let last_executed = std::mem::replace(&mut progress.last_executed, execution.index);
-        let failure = check_apply_order(
-            cx,
-            progress,
-            execution.server,
-            (execution.index, execution.operation),
-        );
-
+        let Execution { server, at, index, operation, op, call, outcome, .. } = *execution;
         self.has_service = true;
-        let index = execution.index;
+
+        let progress = self.servers.get_mut(server);
+        let last_executed = std::mem::replace(&mut progress.last_executed, index);
+        let mut failure = progress.check_apply_order(cx, server, index, operation);
+
+        // Replay the entry if this server is the first to execute it.
         if failure.is_none() && self.replay.entry(index).is_none() {
             // A service executes its entries in order, so nothing lies between two consecutive
             // executions. Before its first execution, only the commits can show that nothing is
             // missing.
-            let can_skip_gap = last_executed > 0 || cx.has_scripted_server();
-            let is_known = self.replay.catch_up_to(cx, index.saturating_sub(1))
-                || (can_skip_gap && self.replay.catch_up_to(cx, last_executed));
+            let mut is_known = self.replay.catch_up_to(cx, index.saturating_sub(1));
+            if !is_known && (last_executed > 0 || cx.has_scripted_server()) {
+                is_known = self.replay.catch_up_to(cx, last_executed);
+            }
             if !is_known || self.replay.upto() >= index {
                 return tally.unknown(|| {
                     format!("the trace does not show what was executed before entry {index}")
                 });
             }
-
-            self.replay.replay_entry(
-                index,
-                execution.operation,
-                execution.op,
-                execution.call,
-                execution.outcome.is_ok(),
-                execution.at,
-            );
+            self.replay.replay_entry(index, operation, op, call, outcome.is_ok(), at);
         }
 
-        let entry = self.replay.entry(index);
-        let failure = failure.or_else(|| execution.check_same_operation(entry?));
-        let entry = entry.filter(|_| !cx.clients.is_opaque(execution.call.key()));
-        let failure = failure.or_else(|| execution.check_result(entry?, &self.replay));
-        let is_repeat = entry.is_some_and(|entry| entry.op == execution.op && entry.first != index)
-            && !execution.call.is_get();
-        let note = if is_repeat { "the repeat" } else { "executed" };
-        report(
-            cx,
-            execution.server,
-            failure.map(|failure| failure.shown_by(execution.at, note)),
-            tally,
-        );
+        // Compare with the replay. It cannot predict results for a key with untraced values.
+        let mut note = "executed";
+        if let Some(entry) = self.replay.entry(index) {
+            failure = failure.or_else(|| execution.check_same_operation(entry));
+            if !cx.clients.is_opaque(call.key()) {
+                failure = failure.or_else(|| execution.check_result(entry, &self.replay));
+                if entry.op == op && entry.first != index && !call.is_get() {
+                    note = "the repeat";
+                }
+            }
+        }
+        report(cx, server, failure.map(|failure| failure.shown_by(at, note)), tally);
     }
 
     /// Judges a get that a server served from its local state. The trace does not show which state
@@ -371,16 +412,19 @@ impl Executions {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let &mut Progress { inc, last_executed, restored, .. } = self.servers.get_mut(server);
+        let &mut Progress { last_executed, restored, .. } = self.servers.get_mut(server);
         let Some(invoked) = cx.clients.invocation(op) else { return };
         let call = &invoked.call;
 
-        // Without execution records, there is nothing to compare against.
+        // Skip the get if there is nothing to compare against, or if its value is plausible.
         if !self.has_service
             || cx.clients.is_opaque(call.key())
             || self.replay.ever_had_value(call.key(), value)
-            || !self.replay.catch_up_to(cx, last_executed)
         {
+            return;
+        }
+        let is_replayed = self.replay.catch_up_to(cx, last_executed);
+        if !is_replayed {
             return;
         }
 
@@ -388,7 +432,6 @@ impl Executions {
         let expected = KvOutcome::Value { value: self.replay.value(call.key()).to_owned() };
         let (actual, expected) = contrast(&outcome, &expected);
         let call_text = format_call(call);
-        let restored = restored.map(|index| (index, inc));
 
         let failure = match self.replay.find_reexecuted_write(self.replay.upto(), call, &outcome) {
             Some(repeat) => {
@@ -427,41 +470,37 @@ impl Executions {
             return report_unknown_history(index, tally);
         }
 
-        let failure = (self.replay.digest(index) != digest).then(|| {
-            let candidates = [last_executed, index + 1, index.saturating_sub(1)];
-            let actual_index = candidates
-                .into_iter()
-                .find(|other| *other <= last_executed && self.replay.digest(*other) == digest);
-            let contents_text = match actual_index {
-                Some(other) => format!("but it contains the state after entry {other}"),
-                None if digest == state_digest(&BTreeMap::new()) => {
-                    "but restoring it yields no keys".to_owned()
-                }
-                None => format!("but its data is not the state after entry {index}"),
-            };
+        if self.replay.digest(index) == digest {
+            return tally.met();
+        }
 
-            let expected = match actual_index {
-                Some(other) => {
-                    format!(
-                        "{server} should have used index {other}, the index of the last entry that \
-                         the snapshot includes."
-                    )
-                }
-                None => {
-                    format!("Restoring the snapshot should yield the state after entry {index}.")
-                }
-            };
+        // Explain the data: is it the state after a nearby entry, or empty?
+        let candidates = [last_executed, index + 1, index.saturating_sub(1)];
+        let actual_index = candidates
+            .into_iter()
+            .find(|other| *other <= last_executed && self.replay.digest(*other) == digest);
+        let contents = match actual_index {
+            Some(other) => format!("it contains the state after entry {other}"),
+            None if digest == state_digest(&BTreeMap::new()) => {
+                "restoring it yields no keys".to_owned()
+            }
+            None => format!("its data is not the state after entry {index}"),
+        };
+        let expected = match actual_index {
+            Some(other) => format!(
+                "{server} should have used index {other}, the index of the last entry that the \
+                 snapshot includes."
+            ),
+            None => format!("Restoring the snapshot should yield the state after entry {index}."),
+        };
 
-            Failure::new(
-                format!("{server} created a snapshot with index {index}, {contents_text}."),
-                expected,
-            )
-            .shown_by(at, format!("a snapshot with index {index}"))
-        });
-
-        report(cx, server, failure, tally);
+        let message = format!("{server} created a snapshot with index {index}, but {contents}.");
+        let failure =
+            Failure::new(message, expected).shown_by(at, format!("a snapshot with index {index}"));
+        report(cx, server, Some(failure), tally);
     }
 
+    /// Judges a state that a service restored from a snapshot, which must match the replay.
     fn judge_restore(
         &mut self,
         cx: &Context,
@@ -473,8 +512,8 @@ impl Executions {
     ) {
         let progress = self.servers.get_mut(server);
         progress.last_executed = index;
-        progress.restored = Some(index);
-        while progress.pending.front().is_some_and(|(applied, _, _)| *applied <= index) {
+        progress.restored = Some(Restore { upto: index, is_after_restart: at.inc > 1 });
+        while progress.pending.front().is_some_and(|applied| applied.index <= index) {
             progress.pending.pop_front();
         }
 
@@ -482,18 +521,18 @@ impl Executions {
             return report_unknown_history(index, tally);
         }
 
-        let failure = (self.replay.digest(index) != digest).then(|| {
-            let failure = Failure::new(
-                format!(
-                    "{server} restored a snapshot with index {index}, but the restored data is not \
-                     the state after entry {index}."
-                ),
-                format!("The snapshot should contain exactly the state after entry {index}."),
-            );
-            failure.shown_by(at, "restored")
-        });
+        if self.replay.digest(index) == digest {
+            return tally.met();
+        }
 
-        report(cx, server, failure, tally);
+        let failure = Failure::new(
+            format!(
+                "{server} restored a snapshot with index {index}, but the restored data is not the \
+                 state after entry {index}."
+            ),
+            format!("The snapshot should contain exactly the state after entry {index}."),
+        );
+        report(cx, server, Some(failure.shown_by(at, "restored")), tally);
     }
 }
 
@@ -523,21 +562,21 @@ impl Rule for Executions {
 
         match &record.event {
             Event::Apply { index, operation } => {
-                progress.pending.push_back((*index, *operation, at));
+                progress.pending.push_back(Applied { index: *index, operation: *operation, at });
                 if !self.has_service && progress.pending.len() > MAX_UNEXECUTED {
                     progress.pending.pop_front();
                     progress.overflowed = true;
                 }
             }
             &Event::Executed { index, operation, op, ref call, ref outcome } => {
-                let restored = progress.restored.map(|index| (index, at.inc));
+                let restored = progress.restored;
                 let execution =
                     Execution { server, at, index, operation, op, call, outcome, restored };
                 self.judge_execution(cx, &execution, tally);
             }
             Event::StoreExecuted { index, operation } => {
                 progress.last_executed = *index;
-                let failure = check_apply_order(cx, progress, server, (*index, *operation));
+                let failure = progress.check_apply_order(cx, server, *index, *operation);
                 self.replay.skip(cx, *index);
                 report(cx, server, failure.map(|failure| failure.shown_by(at, "executed")), tally);
             }

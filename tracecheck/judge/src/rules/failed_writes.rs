@@ -18,8 +18,12 @@ pub(super) struct FailedWrites {
     record_count: u64,
 }
 
-/// The position of a record in the input, and its stamp.
-type Moment = (u64, Stamp);
+/// A record, ordered by its position in the input.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Moment {
+    position: u64,
+    stamp: Stamp,
+}
 
 /// What is known about one write.
 struct Write {
@@ -36,6 +40,7 @@ struct Write {
     results: Vec<(Stamp, KvOutcome)>,
 }
 
+/// A request for a write, from its client or from a server that forwards it.
 struct SentRequest {
     from: Node,
     to: Node,
@@ -48,10 +53,11 @@ impl SentRequest {
     /// Returns the arrival of the response, if it had this outcome and arrived before the report.
     fn response_with(&self, outcome: &KvOutcome, report: &OutcomeReport) -> Option<Moment> {
         let (at, actual) = self.response.as_ref()?;
-        (*at < report.at && actual.as_ref() == Some(outcome)).then_some(*at)
+        if *at < report.at && actual.as_ref() == Some(outcome) { Some(*at) } else { None }
     }
 }
 
+/// A node's report that a write did not succeed.
 struct OutcomeReport {
     reporter: Node,
     at: Moment,
@@ -67,23 +73,12 @@ impl FailedWrites {
     pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
         self.record_count += 1;
         let reporter = record.at.node;
-        let at = (self.record_count, record.at);
+        let at = Moment { position: self.record_count, stamp: record.at };
         let op = op_of(&record.event)?;
 
         if let Event::Invoke { call, .. } = &record.event {
             if !call.is_get() {
-                let call = KvCall::clone(call);
-                self.open_writes.insert(
-                    op,
-                    Write {
-                        call,
-                        executed: None,
-                        requests: vec![],
-                        coordinators: vec![],
-                        reports: vec![],
-                        results: vec![],
-                    },
-                );
+                self.open_writes.insert(op, Write::new(KvCall::clone(call)));
             }
             return None;
         }
@@ -94,28 +89,20 @@ impl FailedWrites {
             write.coordinators.push(reporter);
         }
 
-        if let Event::PutResult { outcome, .. } = &record.event {
-            write.results.push((record.at, outcome.clone()));
-        }
-
         match &record.event {
-            Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
+            Event::Return { outcome: KvOutcome::Failed {}, .. } => {
+                write.add_report(at, &KvOutcome::Failed {});
+            }
+            // Forget a write whose client did not report a failure.
+            Event::Return { .. } => {
                 self.open_writes.remove(&op);
                 return None;
             }
-            Event::Return { .. } | Event::PutResult { .. } => {
-                let coordinated = write.coordinators.contains(&reporter);
-                let outcome = match &record.event {
-                    Event::PutResult { outcome, .. } => outcome,
-                    _ => &KvOutcome::Failed {},
-                };
-                let failed = *outcome == (KvOutcome::Failed {});
-                write.reports.extend((!outcome.is_ok()).then_some(OutcomeReport {
-                    reporter,
-                    at,
-                    failed,
-                    was_coordinator: coordinated,
-                }));
+            Event::PutResult { outcome, .. } => {
+                write.results.push((record.at, outcome.clone()));
+                if !outcome.is_ok() {
+                    write.add_report(at, outcome);
+                }
             }
             Event::Executed { index, outcome, .. } => {
                 // A cas that did not swap had no effect, so reporting it as failed is harmless.
@@ -137,6 +124,28 @@ impl FailedWrites {
 }
 
 impl Write {
+    fn new(call: KvCall) -> Write {
+        Write {
+            call,
+            executed: None,
+            requests: Vec::new(),
+            coordinators: Vec::new(),
+            reports: Vec::new(),
+            results: Vec::new(),
+        }
+    }
+
+    /// Notes that the record `at` reports an outcome other than success.
+    fn add_report(&mut self, at: Moment, outcome: &KvOutcome) {
+        let reporter = at.stamp.node;
+        self.reports.push(OutcomeReport {
+            reporter,
+            at,
+            failed: *outcome == (KvOutcome::Failed {}),
+            was_coordinator: self.coordinators.contains(&reporter),
+        });
+    }
+
     /// Assigns a response to the latest open request, because a node that sends a request again has
     /// usually stopped waiting for the earlier ones. `sent` is the record that sent the response.
     fn record_response(&mut self, from: Node, at: Moment, sent: Option<Stamp>) {
@@ -145,36 +154,21 @@ impl Write {
             .iter()
             .rfind(|(result, _)| result.node == from && sent.is_none_or(|sent| *result <= sent));
         let open_request = self.requests.iter_mut().rfind(|request| {
-            (request.from, request.to) == (at.1.node, from) && request.response.is_none()
+            request.from == at.stamp.node && request.to == from && request.response.is_none()
         });
         if let Some(request) = open_request {
             request.response = Some((at, result.map(|(_, outcome)| outcome.clone())));
         }
     }
 
+    /// Returns a violation if the write has taken effect, and its client has reported a failure.
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
+        let report = self.find_culprit(returned);
+        let request = self.unresolved_request(report);
 
-        // Check the client first: regardless of what the servers reported, the client must not
-        // report a failure if any server may have accepted the operation.
-        let failure_reports =
-            || std::iter::once(returned).chain(self.reports.iter().filter(|report| report.failed));
-        let unresolved = failure_reports()
-            .find_map(|report| Some((report, Some(self.unresolved_request(report)?))));
-        let find_coordinator_report =
-            || failure_reports().find(|report| report.was_coordinator).map(|report| (report, None));
-        // A node may report a failure if every server that it contacted reported a failure.
-        let find_server_report = || {
-            failure_reports()
-                .find(|report| report.reporter.server().is_some())
-                .map(|report| (report, None))
-        };
-        let (report, request) = unresolved
-            .or_else(find_coordinator_report)
-            .or_else(find_server_report)
-            .unwrap_or((returned, None));
-
+        // Say why the culprit could not be sure.
         let unknown =
             request.and_then(|request| request.response_with(&KvOutcome::Unknown {}, report));
         let reason = match request {
@@ -200,8 +194,8 @@ impl Write {
 
         let reporter = report.reporter;
         let call = ellipsize(&self.call.to_string(), 60);
-        let executor =
-            if executed.1.node == reporter { "it".to_owned() } else { executed.1.node.to_string() };
+        let executor = executed.stamp.node;
+        let executor = if executor == reporter { "it".to_owned() } else { executor.to_string() };
         let failure = Failure::new(
             format!(
                 "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} \
@@ -212,6 +206,7 @@ impl Write {
             ),
         );
 
+        // Show the report, the execution and the culprit's messages, in the order of the trace.
         let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
         witnesses.extend(request.map(|request| (request.at, "the request")));
         witnesses.extend(unknown.map(|at| (at, "the response: \"unknown\"")));
@@ -221,17 +216,39 @@ impl Write {
         let note = if refusals.len() > 1 { "the last refusal" } else { "a later refusal" };
         witnesses.extend(refusals.last().map(|at| (*at, note)));
         sort_short(&mut witnesses);
-        Some(failure.shown_by_all(witnesses.into_iter().map(|((_, at), note)| (at, note))))
+        Some(failure.shown_by_all(witnesses.into_iter().map(|(at, note)| (at.stamp, note))))
+    }
+
+    /// Chooses the report of a failure to blame. `returned` is the client's.
+    fn find_culprit<'a>(&'a self, returned: &'a OutcomeReport) -> &'a OutcomeReport {
+        let failures =
+            std::iter::once(returned).chain(self.reports.iter().filter(|report| report.failed));
+
+        // Prefer a node that did not know the outcome of one of its requests. The client comes
+        // first: whatever the servers reported, it must not report a failure in that case.
+        if let Some(report) =
+            failures.clone().find(|report| self.unresolved_request(report).is_some())
+        {
+            return report;
+        }
+
+        // Next is a coordinator, whose entry could still be committed.
+        if let Some(report) = failures.clone().find(|report| report.was_coordinator) {
+            return report;
+        }
+
+        // The others only passed on the failures that they received, so blame the first server.
+        failures.clone().find(|report| report.reporter.server().is_some()).unwrap_or(returned)
     }
 
     /// Returns a request whose outcome the sender could not have known when it reported the
     /// failure.
     fn unresolved_request(&self, report: &OutcomeReport) -> Option<&SentRequest> {
-        let mut request = self
+        let mut earlier_requests = self
             .requests
             .iter()
             .filter(|request| request.from == report.reporter && request.at < report.at);
-        request.find(|request| {
+        earlier_requests.find(|request| {
             request.response.as_ref().is_none_or(|(at, _)| *at > report.at)
                 || request.response_with(&KvOutcome::Unknown {}, report).is_some()
         })

@@ -5,7 +5,7 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{
-    Action, Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids,
+    Action, Event, KvCall, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids,
 };
 
 pub(crate) const K3: RuleInfo = RuleInfo {
@@ -85,12 +85,13 @@ struct Requests {
 
 impl OperationState {
     fn requests(&mut self, sender: Node) -> &mut Requests {
-        let index =
-            self.senders.iter().position(|(other, _)| *other == sender).unwrap_or_else(|| {
-                self.senders.push((sender, Requests::default()));
-                self.senders.len() - 1
-            });
-        &mut self.senders[index].1
+        let position = self.senders.iter().position(|(other, _)| *other == sender);
+        let index = position.unwrap_or(self.senders.len());
+        if position.is_none() {
+            self.senders.push((sender, Requests::default()));
+        }
+        let (_, requests) = &mut self.senders[index];
+        requests
     }
 
     fn was_received(&self) -> bool {
@@ -103,9 +104,24 @@ struct Step<'a> {
     server: Server,
     op: Op,
     action: &'static str,
-    /// `Put` or `Get`, the prefix of the operation's event names.
+    /// The prefix of the names of the operation's events: `Put` or `Get`, or `Put/Get` if the
+    /// trace does not show which it is.
     name: &'static str,
     record: &'a Record,
+}
+
+/// The result of judging a [`Step`].
+enum Finding {
+    /// The record has no obligation to meet.
+    NotApplicable,
+    Met,
+    Violated(Failure),
+}
+
+impl From<Option<Failure>> for Finding {
+    fn from(failure: Option<Failure>) -> Finding {
+        failure.map_or(Finding::Met, Finding::Violated)
+    }
 }
 
 impl Step<'_> {
@@ -215,9 +231,8 @@ fn is_own_operation(server: Server, op: Op) -> bool {
 }
 
 impl RequestHandling {
-    /// Processes a server's record. Returns whether the rule applies to it, and the violation, if
-    /// any.
-    fn judge_step(&mut self, cx: &Context, step: &Step<'_>) -> (bool, Option<Failure>) {
+    /// Updates what the server has done with the operation, and judges its record.
+    fn judge_step(&mut self, cx: &Context, step: &Step<'_>) -> Finding {
         let Step { server, op, record, .. } = *step;
         let incarnation = self.servers.get_mut(server);
         if incarnation.number != record.at.inc {
@@ -230,7 +245,7 @@ impl RequestHandling {
                 let requests = state.requests(from);
                 requests.arrived += 1;
                 requests.last_arrival = Some(record.at);
-                return (false, None);
+                return Finding::NotApplicable;
             }
             Event::PutRecvd { .. } | Event::GetRecvd { .. } => {
                 let client = Node::Client(op.client_id);
@@ -255,14 +270,14 @@ impl RequestHandling {
             Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(state, to),
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, to, .. } => {
                 if self.only_results {
-                    return (true, step.check_result_recorded(state, to));
+                    return step.check_result_recorded(state, to).into();
                 }
                 step.check_response(state, to)
             }
-            _ => return (false, None),
+            _ => return Finding::NotApplicable,
         };
 
-        (true, failure.filter(|_| !self.only_results))
+        if self.only_results { Finding::Met } else { failure.into() }
     }
 
     /// Notes a response that a server recorded.
@@ -311,19 +326,39 @@ impl RequestHandling {
     }
 }
 
-/// Whether the event's name identifies its operation as a get; `None` if the name does not indicate
-/// the type.
-fn is_get_event(event: &Event) -> Option<bool> {
-    match event {
-        Event::PutRecvd { .. }
-        | Event::PutFwd { .. }
-        | Event::PutFwdRecvd { .. }
-        | Event::PutResult { .. } => Some(false),
-        Event::GetRecvd { .. }
-        | Event::GetFwd { .. }
-        | Event::GetFwdRecvd { .. }
-        | Event::GetResult { .. } => Some(true),
-        _ => None,
+/// The two families of events about requests. Every kind of write is recorded with Put events.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Family {
+    Put,
+    Get,
+}
+
+impl Family {
+    /// Returns the family that an event belongs to, if any.
+    fn of_event(event: &Event) -> Option<Family> {
+        match event {
+            Event::PutRecvd { .. }
+            | Event::PutFwd { .. }
+            | Event::PutFwdRecvd { .. }
+            | Event::PutResult { .. } => Some(Family::Put),
+            Event::GetRecvd { .. }
+            | Event::GetFwd { .. }
+            | Event::GetFwdRecvd { .. }
+            | Event::GetResult { .. } => Some(Family::Get),
+            _ => None,
+        }
+    }
+
+    /// Returns the family that must be used for a call.
+    fn of_call(call: &KvCall) -> Family {
+        if call.is_get() { Family::Get } else { Family::Put }
+    }
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Family::Put => "Put",
+            Family::Get => "Get",
+        }
     }
 }
 
@@ -341,42 +376,33 @@ impl Rule for RequestHandling {
 
         let (Some(server), Some(op)) = (cx.judged(record), op_of(&record.event)) else { return };
         let invocation = cx.clients.invocation(op);
-        let is_get = invocation.map(|invocation| invocation.call.is_get());
-        let named_get = is_get_event(&record.event);
-        let name = match is_get.or(named_get) {
-            Some(true) => "Get",
-            Some(false) => "Put",
-            None => "Put/Get",
-        };
+        let required = invocation.map(|invocation| Family::of_call(&invocation.call));
+        let recorded = Family::of_event(&record.event);
+        let name = required.or(recorded).map_or("Put/Get", Family::prefix);
         let action = record.event.action().name();
+        let mut finding = self.judge_step(cx, &Step { server, op, action, name, record });
 
-        let (is_applicable, mut problem) =
-            self.judge_step(cx, &Step { server, op, action, name, record });
-
-        let is_misnamed =
-            named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);
-        if let Some(invocation) = invocation.filter(|_| is_misnamed) {
-            let expected_action =
-                action.replacen(if name == "Get" { "Put" } else { "Get" }, name, 1);
+        // An event of the wrong family takes precedence over any other finding.
+        if let (Some(invocation), Some(recorded)) = (invocation, recorded)
+            && required != Some(recorded)
+        {
+            let expected_action = action.replacen(recorded.prefix(), name, 1);
             let failure = Failure::new(
                 format!("{server} recorded {action} for {op}, which is `{}`.", invocation.call),
                 format!("{server} should have recorded {expected_action}."),
             );
-            problem = Some(failure.shown_by(invocation.at, "the operation is invoked"));
+            finding =
+                Finding::Violated(failure.shown_by(invocation.at, "the operation is invoked"));
         }
 
-        match problem {
-            Some(failure) => {
-                let failure = failure.shown_by(record.at, format!("the record for {op}"));
-                let missing = cx.describe_missing_from(server);
-                tally.fail_unless_missing(
-                    missing,
-                    format_args!("an event on {server} for {op}"),
-                    failure,
-                );
-            }
-            None if is_applicable => tally.met(),
-            None => {}
+        match finding {
+            Finding::NotApplicable => {}
+            Finding::Met => tally.met(),
+            Finding::Violated(failure) => tally.fail_unless_missing(
+                cx.describe_missing_from(server),
+                format_args!("an event on {server} for {op}"),
+                failure.shown_by(record.at, format!("the record for {op}")),
+            ),
         }
     }
 }

@@ -61,6 +61,8 @@ impl Linearizability {
     /// Judges the clients of a real cluster. Their history omits what other clients have written,
     /// and only clocks can order the operations of separate processes.
     fn finish_real_run(&self, cx: &Context, tally: &mut Tally) {
+        // Copy the history without the keys that have untraced values, and with the clients' clocks
+        // in place of the order of the records if there are several clients.
         let time = |at: u64| self.times[at as usize - 1];
         let uses_clocks = self.clients.len() > 1;
         let mut history = History::new();
@@ -80,8 +82,10 @@ impl Linearizability {
 
         let doubt = if cx.commits.at(1).next().is_none() {
             Some("the key had a value before the trace began")
+        } else if uses_clocks {
+            Some("the clients' clocks differ")
         } else {
-            uses_clocks.then_some("the clients' clocks differ")
+            None
         };
         self.judge(cx, &history, doubt, tally);
     }

@@ -44,6 +44,7 @@ struct AppendedConfiguration<'a> {
     old: &'a Configuration,
 }
 
+/// Returns the configuration that a record appends, if a judged leader is creating a new entry.
 fn appended_configuration<'a>(
     cx: &'a Context,
     record: &Record,
@@ -69,8 +70,8 @@ fn appended_configuration<'a>(
     }
 
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
-    let (before, old) = cx.members.configuration_of(leader);
-    Some(AppendedConfiguration { leader, state, log, index, new, old_index: before, old })
+    let (old_index, old) = cx.members.configuration_of(leader);
+    Some(AppendedConfiguration { leader, state, log, index, new, old_index, old })
 }
 
 pub(super) fn format_servers(servers: &ServerSet) -> String {
@@ -174,7 +175,8 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
         return None;
     }
 
-    // A trace may not show what is on a real disk, and L3 is the one rule that depends on that.
+    // The commit depends on the change if it includes the change, or if the old voters were too
+    // few. The latter is not checked with real disks, whose contents a trace may not show.
     let depends_on_change = index >= new.index
         || (!cx.real_disks
             && old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some());
@@ -265,90 +267,93 @@ struct ReportedConfiguration {
     has_completed_step: bool,
 }
 
+impl ReportedConfiguration {
+    /// Returns the configuration that the server uses.
+    fn active<'a>(&'a self, cx: &'a Context) -> &'a Configuration {
+        match &self.last {
+            Some((configuration, _)) => configuration,
+            None => cx.members.initial(),
+        }
+    }
+
+    /// Describes a server that does not use the latest configuration in its log. The record is its
+    /// ConfigChange, or the beginning of its next step.
+    fn failure(&self, cx: &Context, server: Server, record: &Record) -> Failure {
+        let (index, latest) = cx.members.configuration_of(server);
+        let active = self.active(cx);
+
+        // Show only the voters, unless the configurations differ in some other way.
+        let (active, latest) = if active.voters == latest.voters {
+            (describe_in_full(active), describe_in_full(latest))
+        } else {
+            (format_servers(&active.voters), format_servers(&latest.voters))
+        };
+        let origin =
+            if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
+        let message = format!(
+            "{server} uses a configuration with the voters {active}, but the latest one in its log \
+             is {origin}, with the voters {latest}."
+        );
+        let mut expected = format!(
+            "{server} should have used the latest configuration in its log, whether committed or \
+             not."
+        );
+
+        // Either the server has just switched to the wrong configuration, or it did not switch.
+        if let Event::ConfigChange { .. } = record.event {
+            return Failure::new(message, expected)
+                .shown_by(record.at, "the configuration it is now using");
+        }
+        if self.last.is_some() && index < self.index {
+            expected = format!(
+                "Entry {} has been removed from its log, so {server} should have returned to the \
+                 previous configuration.",
+                self.index
+            );
+        }
+        Failure::new(message, expected)
+            .shown_by_all(self.last.as_ref().map(|(_, at)| (*at, "the configuration in use")))
+            .shown_by(record.at, "the next step")
+    }
+}
+
 impl Rule for UsesLatestConfiguration {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
 
         let reported = self.servers.get_mut(server);
-        if cx.now.opens {
+        if cx.begins_incarnation() {
             *reported = ReportedConfiguration::default();
         }
 
-        let is_config_change = match &record.event {
+        match &record.event {
             Event::ServerStart { .. } => return,
             Event::ConfigChange { voters, voters_outgoing, learners } => {
-                reported.last =
-                    Some((Configuration::from_sets(voters, voters_outgoing, learners), record.at));
-                true
+                let configuration = Configuration::from_sets(voters, voters_outgoing, learners);
+                reported.last = Some((configuration, record.at));
             }
-            // A new step is starting, so the configuration written by the previous step must be in
-            // use by now.
-            _ if !std::mem::replace(&mut reported.has_completed_step, true) => return,
-            _ => false,
-        };
-
+            // Every other event begins a step. From the second step on, the configuration that the
+            // previous one wrote must be in use.
+            _ if !reported.has_completed_step => {
+                reported.has_completed_step = true;
+                return;
+            }
+            _ => {}
+        }
         if !cx.members.ever_changed() {
             return;
         }
 
         let (index, latest) = cx.members.configuration_of(server);
-        let active =
-            reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
-        if active == latest {
-            reported.index = index;
-            if is_config_change {
-                tally.met();
-            }
-            return;
+        if reported.active(cx) != latest {
+            let failure = reported.failure(cx, server, record);
+            let missing = cx.describe_missing_from(server);
+            return tally.fail_unless_missing(missing, "a configuration", failure);
         }
-
-        // If the voters are the same, the configurations differ in some other way.
-        let has_other_voters = active.voters != latest.voters;
-        let describe = |configuration: &Configuration| {
-            if has_other_voters {
-                format_servers(&configuration.voters)
-            } else {
-                describe_in_full(configuration)
-            }
-        };
-
-        let origin =
-            if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
-        let expected = match reported.last {
-            Some(_) if !is_config_change && index < reported.index => format!(
-                "Entry {} has been removed from its log, so {server} should have returned to the \
-                 previous configuration.",
-                reported.index
-            ),
-            _ => format!(
-                "{server} should have used the latest configuration in its log, whether committed \
-                 or not."
-            ),
-        };
-
-        let failure = Failure::new(
-            format!(
-                "{server} uses a configuration with the voters {}, but the latest one in its log \
-                 is {origin}, with the voters {}.",
-                describe(active),
-                describe(latest)
-            ),
-            expected,
-        );
-        let failure = failure.shown_by_all(
-            reported
-                .last
-                .iter()
-                .filter(|_| !is_config_change)
-                .map(|(_, at)| (*at, "the configuration in use")),
-        );
-        let note =
-            if is_config_change { "the configuration it is now using" } else { "the next step" };
-        tally.fail_unless_missing(
-            cx.describe_missing_from(server),
-            "a configuration",
-            failure.shown_by(record.at, note),
-        );
+        reported.index = index;
+        if let Event::ConfigChange { .. } = record.event {
+            tally.met();
+        }
     }
 }
 
@@ -382,6 +387,7 @@ const MAX_ACKS_PER_SERVER: usize = 1024;
 
 #[derive(Default)]
 struct LearnersCatchUp {
+    /// What each server has acknowledged, oldest first.
     servers: PerServer<VecDeque<LogEnd>>,
     /// For each configuration entry, the leader's commit index when it appended the entry.
     committed: SortedMap<(Index, Term), Index>,
@@ -451,6 +457,88 @@ impl LearnersCatchUp {
         }
         log_ends.push_back(LogEnd { index, term, position: cx.now.position, at: record.at });
     }
+
+    /// Returns the index up to which a server needs the log before it may become a voter, or `None`
+    /// if the trace does not show it.
+    fn required_index(
+        &self,
+        cx: &Context,
+        change: &AppendedConfiguration<'_>,
+        promoted: Server,
+    ) -> Option<Index> {
+        if change.old.learners.contains(promoted) {
+            let entry = cx.members.learner_since(change.log, promoted)?;
+            return self.committed.get(&entry).copied();
+        }
+
+        // Use the commit index from before the step, which may have committed more after it
+        // appended the entry.
+        let (state, _) = cx.step(change.leader).before?;
+        Some(state.commit_index)
+    }
+
+    /// Judges a server that becomes a voter with the configuration that is appended at `at`.
+    fn judge_promotion(
+        &mut self,
+        cx: &Context,
+        change: &AppendedConfiguration<'_>,
+        promoted: Server,
+        at: Stamp,
+        tally: &mut Tally,
+    ) {
+        let AppendedConfiguration { leader, log, index, old, .. } = *change;
+        let Some(required) = self.required_index(cx, change, promoted) else {
+            // Unless records are missing, there is nothing to judge: a scripted server may have
+            // added the learner.
+            if let Some(missing) = cx.missing() {
+                tally.unknown(|| {
+                    format!(
+                        "the trace is incomplete ({missing}); the missing records may show when \
+                         {promoted} became a learner"
+                    )
+                });
+            }
+            return;
+        };
+
+        // Give up if the acknowledgement that the leader relied on may have been evicted.
+        let seen = cx.order.seen(at, promoted.into());
+        let log_ends = self.servers.get_mut(promoted);
+        if log_ends.len() == MAX_ACKS_PER_SERVER
+            && log_ends.front().is_some_and(|oldest| oldest.position > seen)
+        {
+            return;
+        }
+
+        // Find the highest acknowledgement that had reached the leader and matches its log.
+        let current_log = cx.log(promoted);
+        let highest = log_ends
+            .iter()
+            .filter(|end| end.position <= seen && end.matches_leader(log, current_log, required))
+            .max_by_key(|end| end.index);
+        let upto = highest.map_or(0, |end| end.index);
+        if upto >= required {
+            return tally.met();
+        }
+
+        let actual = if upto == 0 {
+            "none of the leader's entries".to_owned()
+        } else {
+            format!("entries up to {upto}")
+        };
+        let when = if old.learners.contains(promoted) { " before it became a learner" } else { "" };
+        let failure = Failure::new(
+            format!(
+                "{leader} promoted {promoted} to voter when {promoted} was known to have {actual}, \
+                 even though entry {required} had been committed{when}."
+            ),
+            format!("{leader} should have waited until {promoted} had entry {required}."),
+        )
+        .shown_by_all(highest.map(|highest| (highest.at, format!("has {actual}"))))
+        .shown_by(at, format!("entry {index}: {promoted} becomes a voter"));
+        let claim = format!("an acknowledgement from {promoted}");
+        tally.fail_unless_missing(cx.missing(), claim, failure);
+    }
 }
 
 impl Rule for LearnersCatchUp {
@@ -459,81 +547,16 @@ impl Rule for LearnersCatchUp {
             self.note_log_end(cx, server, record);
         }
 
-        let Some(AppendedConfiguration { leader, state, log, index, new, old, .. }) =
-            appended_configuration(cx, record)
-        else {
-            return;
-        };
-        self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
+        let Some(change) = appended_configuration(cx, record) else { return };
+        let commit_index = change.state.commit_index.min(change.index.saturating_sub(1));
+        self.committed.insert((change.index, change.state.term), commit_index);
 
-        // A voter that is becoming a learner still votes while the configuration is joint, and the
-        // change can be undone.
-        for promoted in new.voters.servers().filter(|server| !old.is_voter(*server)) {
-            let is_learner = old.learners.contains(promoted);
-            let committed = if is_learner {
-                let since = cx.members.learner_since(log, promoted);
-                since.and_then(|since| self.committed.get(&since)).copied()
-            } else {
-                // The step may have committed more after it appended the entry.
-                cx.step(leader).before.map(|(state, _)| state.commit_index)
-            };
-            let Some(before) = committed else {
-                // A scripted server may have added the learner, in which case the commit index at
-                // that time is unknown.
-                if let Some(missing) = cx.missing() {
-                    tally.unknown(|| {
-                        format!(
-                            "the trace is incomplete ({missing}); the missing records may show \
-                             when {promoted} became a learner"
-                        )
-                    });
-                }
-                continue;
-            };
-
-            let seen = cx.order.seen(record.at, promoted.into());
-            let log_ends = self.servers.get_mut(promoted);
-            if log_ends.len() == MAX_ACKS_PER_SERVER
-                && log_ends.front().is_some_and(|first| first.position > seen)
-            {
-                // The acknowledgement that the leader relied on may have been evicted.
-                continue;
+        // Judge the servers that did not vote before. An outgoing voter that returns is not one of
+        // them: it still votes while the configuration is joint.
+        for server in change.new.voters.servers() {
+            if !change.old.is_voter(server) {
+                self.judge_promotion(cx, &change, server, record.at, tally);
             }
-
-            let now = cx.log(promoted);
-            let log_ends = log_ends.iter().filter(|log_end| {
-                log_end.position <= seen && log_end.matches_leader(log, now, before)
-            });
-            let highest = log_ends.max_by_key(|log_end| log_end.index);
-            let upto = highest.map_or(0, |log_end| log_end.index);
-            if upto >= before {
-                tally.met();
-                continue;
-            }
-
-            let actual = if upto == 0 {
-                "none of the leader's entries".to_owned()
-            } else {
-                format!("entries up to {upto}")
-            };
-
-            let when = if is_learner { " before it became a learner" } else { "" };
-            let failure = Failure::new(
-                format!(
-                    "{leader} promoted {promoted} to voter when {promoted} was known to have \
-                     {actual}, even though entry {before} had been committed{when}."
-                ),
-                format!("{leader} should have waited until {promoted} had entry {before}."),
-            );
-            let failure =
-                failure.shown_by_all(highest.map(|highest| (highest.at, format!("has {actual}"))));
-            let failure =
-                failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
-            tally.fail_unless_missing(
-                cx.missing(),
-                format_args!("an acknowledgement from {promoted}"),
-                failure,
-            );
         }
     }
 }

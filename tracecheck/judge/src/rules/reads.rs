@@ -15,7 +15,7 @@
 use crate::context::{Context, PerServer};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Tally};
-use crate::wording::join_and;
+use crate::wording::in_parentheses;
 use tracecheck_schema::{Event, Index, Kind, Record, Server, Stamp, Term};
 
 /// A position in a node's sequence of records.
@@ -35,12 +35,33 @@ struct ReadPoint {
 #[derive(Default)]
 struct Coordinator {
     points: Vec<ReadPoint>,
-    /// The current incarnation and term. `replies` is valid only for this pair.
-    now: (u32, Term),
+    /// The incarnation and the term that `replies` belong to.
+    reply_inc: u32,
+    reply_term: Term,
+    /// The Send of each server's last reply.
     replies: Vec<Stamp>,
     /// For each term that it led, the first commit of an entry from that term.
-    first_own_commits: Vec<(Term, Index, Position)>,
-    commits: Vec<(Position, Index)>,
+    first_own_commits: Vec<Commit>,
+    commits: Vec<Commit>,
+}
+
+/// A CoordCommit record.
+#[derive(Clone, Copy)]
+struct Commit {
+    position: Position,
+    term: Term,
+    index: Index,
+}
+
+/// How close a ReadPoint came to justifying a read. The conditions are checked in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    NoQuorum,
+    NoOwnCommit,
+    OldIndex,
+    NotApplied,
+    /// The trace does not show whether the server had applied enough.
+    AppliedUnknown,
 }
 
 /// The request that a ReadPoint is judged for.
@@ -89,17 +110,20 @@ impl Reads {
         match record.event {
             Event::CoordCommit { term, index, entry_term, .. } => {
                 let coordinator = self.servers.get_mut(server);
-                coordinator.commits.push((position, index));
+                let commit = Commit { position, term, index };
+                coordinator.commits.push(commit);
                 if entry_term == term
-                    && coordinator.first_own_commits.last().is_none_or(|(last, _, _)| *last != term)
+                    && coordinator.first_own_commits.last().is_none_or(|last| last.term != term)
                 {
-                    coordinator.first_own_commits.push((term, index, position));
+                    coordinator.first_own_commits.push(commit);
                 }
             }
+            // Any reply in the coordinator's own term confirms its leadership.
             Event::Recv { kind: Kind::AppendReply | Kind::InstallReply, term, .. } => {
-                let own_term = record.state.map(|state| state.term);
-                if let Some(sent) = record.cause.filter(|_| own_term == Some(term)) {
-                    self.servers.get_mut(server).note_reply((record.at.inc, term), sent);
+                if let Some(sent) = record.cause
+                    && record.state.is_some_and(|state| state.term == term)
+                {
+                    self.servers.get_mut(server).note_reply(record.at.inc, term, sent);
                 }
             }
             Event::ReadPoint { index, .. } => {
@@ -108,11 +132,12 @@ impl Reads {
                 };
 
                 let coordinator = self.servers.get_mut(server);
-                let is_current = coordinator.now == (record.at.inc, state.term);
-                let replies = if is_current { &coordinator.replies[..] } else { &[] }.into();
+                let replies = coordinator.replies_in(record.at.inc, state.term).into();
                 let point = ReadPoint { at: record.at, position, term: state.term, index, replies };
-                // Traces of earlier kits do not show when the read arrived.
-                if let Some(cause) = record.cause.filter(|_| cx.is_judged(server)) {
+                // Judge it if its cause shows when the read arrived. Earlier kits recorded none.
+                if let Some(cause) = record.cause
+                    && cx.is_judged(server)
+                {
                     coordinator.judge_point(cx, server, &point, cause, tally);
                 }
                 coordinator.points.push(point);
@@ -131,28 +156,27 @@ impl Reads {
         invoked_at: Stamp,
         at: Stamp,
     ) -> Option<UnsafeRead> {
-        let mut closest_attempt: Option<(u32, UnsafeRead)> = None;
+        let mut closest_attempt: Option<(Stage, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
             let Some(history) = self.servers.get(coordinator) else { continue };
-            let last = cx.order.seen(at, coordinator.into());
-            let count = history.points.partition_point(|point| point.position <= last);
             let Some(first) = cx.order.first_after(invoked_at, coordinator.into()) else {
                 continue;
             };
+            let last = cx.order.seen(at, coordinator.into());
             let request = Request { event: "the get was invoked", at: invoked_at, first, last };
-            // A ReadPoint recorded before the coordinator could have known about the get belongs to
-            // a different get.
-            for point in
-                history.points[..count].iter().rev().take_while(|point| point.position >= first)
-            {
-                let (conditions, unsafe_read) =
-                    match history.check(cx, coordinator, point, &request) {
-                        Some((conditions, unmet)) => (conditions, UnsafeRead::Violation(unmet)),
-                        // One ReadPoint that meets every condition is enough, so `?` returns early.
-                        None => check_applied(cx, server, point)?,
-                    };
-                if closest_attempt.as_ref().is_none_or(|(best, _)| *best < conditions) {
-                    closest_attempt = Some((conditions, unsafe_read));
+
+            // Try the ReadPoints that precede the answer, latest first. Stop at those from before
+            // the coordinator could have known about the get, which belong to other gets.
+            let count = history.points.partition_point(|point| point.position <= last);
+            let points = history.points[..count].iter().rev();
+            for point in points.take_while(|point| point.position >= first) {
+                let (stage, unsafe_read) = match history.check(cx, coordinator, point, &request) {
+                    Some((stage, unmet)) => (stage, UnsafeRead::Violation(unmet)),
+                    // One ReadPoint that meets every condition is enough, so `?` returns early.
+                    None => check_applied(cx, server, point)?,
+                };
+                if closest_attempt.as_ref().is_none_or(|(best, _)| *best < stage) {
+                    closest_attempt = Some((stage, unsafe_read));
                 }
             }
         }
@@ -174,9 +198,15 @@ impl Reads {
 }
 
 impl Coordinator {
-    fn note_reply(&mut self, now: (u32, Term), sent: Stamp) {
-        if self.now != now {
-            self.now = now;
+    /// Returns the last replies that the coordinator has received in this incarnation and term.
+    fn replies_in(&self, inc: u32, term: Term) -> &[Stamp] {
+        if self.reply_inc == inc && self.reply_term == term { &self.replies } else { &[] }
+    }
+
+    fn note_reply(&mut self, inc: u32, term: Term, sent: Stamp) {
+        if self.reply_inc != inc || self.reply_term != term {
+            self.reply_inc = inc;
+            self.reply_term = term;
             self.replies.clear();
         }
         match self.replies.iter_mut().find(|last| last.node == sent.node) {
@@ -212,25 +242,24 @@ impl Coordinator {
     }
 
     /// Checks whether a ReadPoint of the coordinator `me` is valid for a request. Returns the first
-    /// condition that fails, and its number.
+    /// condition that fails.
     fn check(
         &self,
         cx: &Context,
         me: Server,
         point: &ReadPoint,
         request: &Request,
-    ) -> Option<(u32, Unmet)> {
+    ) -> Option<(Stage, Unmet)> {
         if let Some(unmet) = check_quorum(cx, me, point, request) {
-            return Some((1, unmet));
+            return Some((Stage::NoQuorum, unmet));
         }
 
+        // The ReadPoint must include a committed entry of the coordinator's own term.
         let own_commit = self
             .first_own_commits
             .iter()
-            .rfind(|(term, _, position)| *term == point.term && *position <= request.last);
-        let Some((_, own_index, _)) =
-            own_commit.filter(|(_, own_index, _)| *own_index <= point.index)
-        else {
+            .rfind(|commit| commit.term == point.term && commit.position <= request.last);
+        let Some(own_commit) = own_commit.filter(|commit| commit.index <= point.index) else {
             let reason = format!(
                 "but {me} had not yet committed an entry from its current term {}",
                 point.term
@@ -241,13 +270,14 @@ impl Coordinator {
                 point.term
             );
             let witness = Some((point.at, "confirms the read too early"));
-            return Some((2, Unmet { reason, witness, expected }));
+            return Some((Stage::NoOwnCommit, Unmet { reason, witness, expected }));
         };
 
-        let before = self.commits.partition_point(|(position, _)| *position < request.first);
+        // It must also include everything that was committed before the request.
+        let before = self.commits.partition_point(|commit| commit.position < request.first);
         let committed = match self.commits[..before].last() {
-            Some((_, index)) => *index.max(own_index),
-            None => *own_index,
+            Some(commit) => commit.index.max(own_commit.index),
+            None => own_commit.index,
         };
         if point.index >= committed {
             return None;
@@ -260,7 +290,7 @@ impl Coordinator {
         );
         let expected = format!("{me} should have confirmed the read up to entry {committed}.");
         let witness = Some((point.at, "confirms the read for an older index"));
-        Some((3, Unmet { reason, witness, expected }))
+        Some((Stage::OldIndex, Unmet { reason, witness, expected }))
     }
 }
 
@@ -270,7 +300,8 @@ fn check_quorum(cx: &Context, me: Server, point: &ReadPoint, request: &Request) 
     let confirming = std::iter::once(me).chain(replies.filter_map(|sent| sent.node.server()));
     let followers: ServerSet = confirming.clone().collect();
 
-    // A confirmation stays valid if the members change before the answer.
+    // A quorum of any configuration between the request and the answer is enough, because a
+    // confirmation stays valid if the members change.
     let mut shortfall = None;
     for period in cx.members.used_between(me, request.first, request.last) {
         shortfall = Some(period.configuration.shortfall(&followers)?);
@@ -279,7 +310,7 @@ fn check_quorum(cx: &Context, me: Server, point: &ReadPoint, request: &Request) 
 
     let names: Vec<String> =
         confirming.filter(|from| shortfall.counts(*from)).map(|from| from.to_string()).collect();
-    let names = if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
+    let names = in_parentheses(&names);
     let reason = format!(
         "but since {}, only {}{names} had confirmed that {me} is the coordinator of term {}; a \
          quorum is {}",
@@ -301,14 +332,14 @@ fn check_quorum(cx: &Context, me: Server, point: &ReadPoint, request: &Request) 
 
 /// Checks that a server has applied the log up to a ReadPoint. Leaders' no-ops count as applied,
 /// because they are never passed to a service.
-fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<(u32, UnsafeRead)> {
+fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<(Stage, UnsafeRead)> {
     let ReadPoint { at, index, .. } = *point;
     let mut applied = cx.server(server).map_or(0, |view| view.applied);
     while applied < index {
         let Some(commit) = cx.commits.at(applied + 1).next() else {
             let reason =
                 format!("the trace does not show what {server} had applied up to entry {index}");
-            return Some((5, UnsafeRead::Undecided(reason)));
+            return Some((Stage::AppliedUnknown, UnsafeRead::Undecided(reason)));
         };
         if commit.operation != 0 {
             let reason = format!(
@@ -318,7 +349,8 @@ fn check_applied(cx: &Context, server: Server, point: &ReadPoint) -> Option<(u32
             let expected =
                 format!("{server} should have waited until it had applied entry {index}.");
             let witness = Some((at, "confirms the read up to this index"));
-            return Some((4, UnsafeRead::Violation(Unmet { reason, witness, expected })));
+            let unmet = Unmet { reason, witness, expected };
+            return Some((Stage::NotApplied, UnsafeRead::Violation(unmet)));
         }
         applied += 1;
     }

@@ -68,10 +68,16 @@ pub(super) struct Replay {
     seen_pairs: FxHashSet<u64>,
     sessions: FxHashMap<u32, Session>,
     entries: BTreeMap<Index, Entry>,
-    /// The index of the most recently requested digest, and the state at that index.
-    checkpoint: (Index, BTreeMap<String, String>),
+    checkpoint: Checkpoint,
     /// The digests that have been computed, by index.
     digests: FxHashMap<Index, u64>,
+}
+
+/// The state at the index of the most recently computed digest.
+#[derive(Debug, Default)]
+struct Checkpoint {
+    index: Index,
+    keys: BTreeMap<String, String>,
 }
 
 /// Applies a call to a map and returns the result. A key with an empty value is not stored.
@@ -179,29 +185,33 @@ impl Replay {
         has_result: bool,
         at: Stamp,
     ) {
-        let last_write = self.sessions.get(&op.client_id).map_or(0, |session| session.last_write);
-        let is_new_write = !call.is_get() && op.op_id > last_write;
+        let session = self.sessions.get(&op.client_id);
+        let last_write = session.map_or(0, |session| session.last_write);
+        let is_executed_write = !call.is_get() && op.op_id > last_write && has_result;
 
-        let (answer, first) =
-            match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result)) {
-                Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
-                Some(session) if session.op_id == op.op_id && call.is_get() => (
-                    ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
-                    session.index,
-                ),
-                Some(session) if session.op_id == op.op_id => {
-                    (ExpectedOutcome::Exactly(session.answer.clone()), session.index)
-                }
-                _ => {
-                    let answer = perform(&mut self.keys, call);
-                    self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
-                    let last_write = if call.is_get() { last_write } else { op.op_id };
-                    let session =
-                        Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
-                    self.sessions.insert(op.client_id, session);
-                    (ExpectedOutcome::Exactly(answer), index)
-                }
-            };
+        let (answer, first) = match session {
+            // The entry is a retry, or its client has moved on. It has no effect.
+            Some(session) if op.op_id <= session.op_id && !is_executed_write => {
+                let answer = if op.op_id < session.op_id {
+                    ExpectedOutcome::Any
+                } else if call.is_get() {
+                    ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call))
+                } else {
+                    ExpectedOutcome::Exactly(session.answer.clone())
+                };
+                (answer, session.index)
+            }
+            // The operation takes effect, and becomes its client's last one.
+            _ => {
+                let answer = perform(&mut self.keys, call);
+                self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
+                let last_write = if call.is_get() { last_write } else { op.op_id };
+                let session =
+                    Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
+                self.sessions.insert(op.client_id, session);
+                (ExpectedOutcome::Exactly(answer), index)
+            }
+        };
 
         self.upto = index;
         self.entries.insert(index, Entry { operation, op, call: call.clone(), at, answer, first });
@@ -215,22 +225,22 @@ impl Replay {
         }
 
         // The checkpoint only moves forward, so an earlier index is replayed from the start.
-        if self.checkpoint.0 > index {
-            self.checkpoint = (0, BTreeMap::new());
+        if self.checkpoint.index > index {
+            self.checkpoint = Checkpoint::default();
         }
 
-        let from = self.checkpoint.0.saturating_add(1);
-        let keys = &mut self.checkpoint.1;
+        // Advance the checkpoint over the entries that took effect.
+        let from = self.checkpoint.index.saturating_add(1);
         if from <= index {
-            let effective_entries =
-                self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
-            for (_, entry) in effective_entries {
-                perform(keys, &entry.call);
+            for (entry_index, entry) in self.entries.range(from..=index) {
+                if entry.first == *entry_index {
+                    perform(&mut self.checkpoint.keys, &entry.call);
+                }
             }
         }
+        self.checkpoint.index = index;
 
-        self.checkpoint.0 = index;
-        let digest = state_digest(&self.checkpoint.1);
+        let digest = state_digest(&self.checkpoint.keys);
         self.digests.insert(index, digest);
         digest
     }

@@ -3,7 +3,7 @@
 use crate::context::{Context, Image, OldDisk, PerServer};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::server_or_none;
-use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
+use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
 
 pub(crate) const L9: RuleInfo = RuleInfo {
     id: "L9",
@@ -37,49 +37,99 @@ appended entries but not truncations.",
 #[derive(Default)]
 struct Restarts {
     /// Each server's latest start, kept until a record shows the contents of its disk.
-    started: PerServer<Option<(Stamp, Option<State>)>>,
+    started: PerServer<Option<Start>>,
 }
 
-/// Compares two disks and returns the first difference, as a description of each side.
-fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
+/// A ServerStart record.
+#[derive(Clone, Copy)]
+struct Start {
+    at: Stamp,
+    state: Option<State>,
+}
+
+/// The first difference between two disks, as a description of each side.
+struct Difference {
+    before: String,
+    actual: String,
+}
+
+/// The part of a server's state that comes from its disk.
+#[derive(PartialEq, Eq)]
+struct PersistentState {
+    term: Term,
+    voted_for: Option<Server>,
+    last_index: Index,
+    last_term: Term,
+}
+
+impl PersistentState {
+    fn describe(&self) -> String {
+        let PersistentState { term, voted_for, last_index, last_term } = *self;
+        let log = if last_index == 0 {
+            "an empty log".to_owned()
+        } else {
+            format!("a log up to entry {last_index} of term {last_term}")
+        };
+        format!("term {term}, votedFor {} and {log}", server_or_none(voted_for))
+    }
+}
+
+fn describe_vote(image: &Image) -> String {
+    let (term, voted_for) = image.vote;
+    format!("term {term} and votedFor {}", server_or_none(voted_for))
+}
+
+fn describe_snapshot(image: &Image) -> String {
+    match image.log.snapshot {
+        (0, _) => "no snapshot".to_owned(),
+        (index, term) => format!("a snapshot up to entry {index} of term {term}"),
+    }
+}
+
+fn describe_entry(image: &Image, index: Index) -> String {
+    match image.log.term_at(index) {
+        Some(term) if index <= image.log.last() => format!("entry {index} of term {term}"),
+        _ => format!("no entry {index}"),
+    }
+}
+
+/// Compares two disks: first the vote, then the snapshot, then the entries.
+fn difference(before: &Image, actual: &Image) -> Option<Difference> {
     if before.vote != actual.vote {
-        let describe_vote = |image: &Image| {
-            format!("term {} and votedFor {}", image.vote.0, server_or_none(image.vote.1))
-        };
-        return Some((describe_vote(before), describe_vote(actual)));
+        return Some(Difference { before: describe_vote(before), actual: describe_vote(actual) });
     }
-
     if before.log.snapshot != actual.log.snapshot {
-        let describe_snapshot = |image: &Image| match image.log.snapshot {
-            (0, _) => "no snapshot".to_owned(),
-            (index, term) => format!("a snapshot up to entry {index} of term {term}"),
-        };
-        return Some((describe_snapshot(before), describe_snapshot(actual)));
+        return Some(Difference {
+            before: describe_snapshot(before),
+            actual: describe_snapshot(actual),
+        });
     }
 
-    let from = before.log.base().max(before.log.snapshot.0);
-    let actual_from = actual.log.base().max(actual.log.snapshot.0);
-    let old = before.log.after(from);
-    let new = actual.log.after(actual_from);
+    let old_base = before.log.base().max(before.log.snapshot_index());
+    let new_base = actual.log.base().max(actual.log.snapshot_index());
+    let old = before.log.after(old_base);
+    let new = actual.log.after(new_base);
     // Empty logs are equal, regardless of where a snapshot or compaction ended.
-    if old == new && (from == actual_from || old.is_empty()) {
+    if old == new && (old_base == new_base || old.is_empty()) {
         return None;
     }
 
-    let common_len =
-        old.iter().zip(new).take_while(|(a, b)| a == b && from == actual_from).count() as Index;
-    let index = from.min(actual_from).saturating_add(common_len).saturating_add(1);
-    let describe_entry = |image: &Image| match image.log.term_at(index) {
-        Some(term) if index <= image.log.last() => format!("entry {index} of term {term}"),
-        _ => format!("no entry {index}"),
-    };
-    Some((describe_entry(before), describe_entry(actual)))
+    // Find the first index that differs. Logs that begin at different indexes differ at once.
+    let mut index = old_base.min(new_base).saturating_add(1);
+    if old_base == new_base {
+        let common_len = old.iter().zip(new).take_while(|(old, new)| old == new).count();
+        index = index.saturating_add(common_len as Index);
+    }
+    Some(Difference {
+        before: describe_entry(before, index),
+        actual: describe_entry(actual, index),
+    })
 }
 
 /// Checks that a disk could have these contents after a restart: everything up to its last sync,
 /// possibly followed by a prefix of the later writes. If not, returns how the contents differ from
 /// the last sync.
-fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
+fn compare(old: &OldDisk, restored: &Image) -> Result<(), Difference> {
     let Some(description) = difference(&old.image, restored) else { return Ok(()) };
     let mut image = old.image.clone();
     for pending in &old.pending {
@@ -93,8 +143,56 @@ fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
 
 /// Whether a term or a vote has been taken back, which no correct write does.
 fn takes_back_vote(before: &Image, after: &Image) -> bool {
-    let ((old_term, old_vote), (term, vote)) = (before.vote, after.vote);
-    term < old_term || term == old_term && old_vote.is_some() && vote != old_vote
+    let (old_term, old_vote) = before.vote;
+    let (term, vote) = after.vote;
+    term < old_term || (term == old_term && old_vote.is_some() && vote != old_vote)
+}
+
+/// Describes a restored disk that no prefix of the server's writes explains.
+fn wrong_disk(server: Server, old: &OldDisk, Difference { before, actual }: Difference) -> Failure {
+    let mut failure = Failure::new(
+        format!(
+            "{server} restarted with {actual} on its disk, but the disk had contained {before}."
+        ),
+        format!(
+            "{server} should have restarted with {before}, or with a state that it wrote later."
+        ),
+    );
+    if let Some(at) = old.at {
+        failure = failure.shown_by(at, "the last known state of its disk");
+    }
+    for write in &old.pending {
+        failure = failure.shown_by(write.at, "a write that may have reached the disk");
+    }
+    failure
+}
+
+/// Judges the state in a ServerStart: it must match the disk that the record `at` shows.
+fn judge_start_state(server: Server, start: Start, restored: &Image, at: Stamp, tally: &mut Tally) {
+    let Some(State { term, voted_for, last_index, last_term, .. }) = start.state else {
+        return tally.unknown(|| format!("{} (ServerStart) has no state", start.at));
+    };
+    let actual = PersistentState { term, voted_for, last_index, last_term };
+
+    // If the disk does not show the term of its last entry, trust the state.
+    let (term, voted_for) = restored.vote;
+    let (last_index, known_term) = restored.log.end();
+    let on_disk =
+        PersistentState { term, voted_for, last_index, last_term: known_term.unwrap_or(last_term) };
+    if actual == on_disk {
+        return tally.met();
+    }
+
+    let disk = on_disk.describe();
+    let mut failure = Failure::new(
+        format!("{server} restarted with {}, but its disk contained {disk}.", actual.describe()),
+        format!("{server} should have restored {disk}."),
+    )
+    .shown_by(start.at, "the state it started with");
+    if at != start.at {
+        failure = failure.shown_by(at, "what its disk contained");
+    }
+    tally.fail(failure);
 }
 
 impl Restarts {
@@ -107,95 +205,52 @@ impl Restarts {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let Some((start, state)) = self.started.get_mut(server).take() else { return };
+        let Some(start) = self.started.get_mut(server).take() else { return };
         let Some(old) = cx.replica(server).and_then(|replica| replica.old_disk.as_deref()) else {
             return;
         };
 
         if !old.is_known || old.image.log.unknown_upto() > 0 {
             return tally.unknown(|| {
-                let missing = old.image.log.describe_missing();
                 format!(
-                    "the trace does not show what {server} had on its disk before {start}: \
-                     {missing}"
+                    "the trace does not show what {server} had on its disk before {}: {}",
+                    start.at,
+                    old.image.log.describe_missing()
+                )
+            });
+        }
+        let Err(difference) = compare(old, restored) else {
+            return judge_start_state(server, start, restored, at, tally);
+        };
+
+        // A killed process may have made writes whose records it lost.
+        let missing = cx.describe_missing_from(server);
+        if cx.lost_tails && !takes_back_vote(&old.image, restored) && missing.is_none() {
+            return tally.unknown(|| {
+                format!(
+                    "{server} may have lost its last records when it was killed before {}: it \
+                     restarted with {}, but its last sync had {}",
+                    start.at, difference.actual, difference.before
                 )
             });
         }
 
-        if let Err((before, actual)) = compare(old, restored) {
-            let may_be_written = cx.lost_tails && !takes_back_vote(&old.image, restored);
-            if may_be_written && cx.describe_missing_from(server).is_none() {
-                return tally.unknown(|| {
-                    format!(
-                        "{server} may have lost its last records when it was killed before \
-                         {start}: it restarted with {actual}, but its last sync had {before}"
-                    )
-                });
-            }
-
-            let failure = Failure::new(
-                format!(
-                    "{server} restarted with {actual} on its disk, but the disk had contained \
-                     {before}."
-                ),
-                format!(
-                    "{server} should have restarted with {before}, or with a state that it wrote \
-                     later."
-                ),
-            );
-            let failure = failure
-                .shown_by_all(old.at.map(|at| (at, "the last known state of its disk")))
-                .shown_by_all(
-                    old.pending
-                        .iter()
-                        .map(|write| (write.at, "a write that may have reached the disk")),
-                )
-                .shown_by(at, "the disk after the restart");
-            return tally.fail_unless_missing(
-                cx.describe_missing_from(server),
-                format_args!("a write by {server}"),
-                failure,
-            );
-        }
-
-        let Some(state) = state else {
-            return tally.unknown(|| format!("{start} (ServerStart) has no state"));
-        };
-        let last = restored.log.last();
-        let last_term = restored.log.end().1.unwrap_or(state.last_term);
-        let actual = (state.term, state.voted_for, state.last_index, state.last_term);
-        let on_disk = (restored.vote.0, restored.vote.1, last, last_term);
-        if actual == on_disk {
-            return tally.met();
-        }
-
-        let describe = |(term, vote, last, last_term)| {
-            let log = if last == 0 {
-                "an empty log".to_owned()
-            } else {
-                format!("a log up to entry {last} of term {last_term}")
-            };
-            format!("term {term}, votedFor {} and {log}", server_or_none(vote))
-        };
-        let disk = describe(on_disk);
-        let failure = Failure::new(
-            format!("{server} restarted with {}, but its disk contained {disk}.", describe(actual)),
-            format!("{server} should have restored {disk}."),
-        );
-        let restored = (at != start).then_some((at, "what its disk contained"));
-        tally.fail(failure.shown_by(start, "the state it started with").shown_by_all(restored));
+        let failure =
+            wrong_disk(server, old, difference).shown_by(at, "the disk after the restart");
+        tally.fail_unless_missing(missing, format_args!("a write by {server}"), failure);
     }
 }
 
 impl Rule for Restarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record).filter(|_| cx.real_disks && record.at.inc > 1) else {
+        if !cx.real_disks || record.at.inc <= 1 {
             return;
-        };
+        }
+        let Some(server) = cx.judged(record) else { return };
 
         match &record.event {
             Event::ServerStart { .. } => {
-                *self.started.get_mut(server) = Some((record.at, record.state));
+                *self.started.get_mut(server) = Some(Start { at: record.at, state: record.state });
                 if record.state.is_none() {
                     tally.unknown(|| stateless(record));
                 }
@@ -206,7 +261,11 @@ impl Rule for Restarts {
                 self.judge_restore(cx, server, &restored, record.at, tally);
             }
             // No Restored record followed the start, so the disk counts as empty.
-            _ if self.started.get_mut(server).is_some_and(|(at, _)| at.inc == record.at.inc) => {
+            _ if self
+                .started
+                .get_mut(server)
+                .is_some_and(|start| start.at.inc == record.at.inc) =>
+            {
                 self.judge_restore(cx, server, &Image::default(), record.at, tally);
             }
             _ => {}
@@ -214,8 +273,8 @@ impl Rule for Restarts {
     }
 
     fn finish(&mut self, _cx: &Context, _end: End, tally: &mut Tally) {
-        if let Some((start, _)) = self.started.iter().flatten().next() {
-            tally.unknown(|| format!("the trace does not show what was on disk at {start}"));
+        if let Some(Start { at, .. }) = self.started.iter().flatten().next() {
+            tally.unknown(|| format!("the trace does not show what was on disk at {at}"));
         }
     }
 }

@@ -25,15 +25,21 @@ struct ServerStarts {
 }
 
 impl ServerStarts {
-    /// Whether this record begins an incarnation. Another recorder may log its own events first.
-    fn opens(&mut self, cx: &Context, record: &Record) -> bool {
-        let Some(server) = record.server().filter(|_| !cx.coverage.is_kit) else {
-            return cx.now.opens;
-        };
+    /// Whether this record must be its incarnation's ServerStart. In the kit's traces, that is the
+    /// first record. Another recorder may write Logged events before it.
+    fn expects_start(&mut self, cx: &Context, record: &Record) -> bool {
+        if cx.coverage.is_kit {
+            return cx.begins_incarnation();
+        }
+        let Some(server) = record.server() else { return cx.begins_incarnation() };
+
         let is_starting = self.is_starting.get_mut(server);
-        let opens = cx.now.opens || *is_starting;
-        *is_starting = opens && record.event.action() == Action::Logged;
-        opens && !*is_starting
+        if !cx.begins_incarnation() && !*is_starting {
+            return false;
+        }
+        let is_logged = record.event.action() == Action::Logged;
+        *is_starting = is_logged;
+        !is_logged
     }
 }
 
@@ -44,15 +50,15 @@ impl Rule for ServerStarts {
 
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let started = matches!(record.event, Event::ServerStart { .. });
-        let opens = self.opens(cx, record);
-        if !started && !opens {
+        let expects_start = self.expects_start(cx, record);
+        if !started && !expects_start {
             return;
         }
 
         let Some(server) = cx.judged(record) else { return };
         let inc = record.at.inc;
 
-        if started && opens {
+        if started && expects_start {
             tally.met();
         } else if started {
             let failure = Failure::new(
@@ -60,7 +66,7 @@ impl Rule for ServerStarts {
                 format!("{server} should start once per incarnation; a restart begins a new one."),
             );
             tally.fail(failure.shown_by(record.at, "the second start"));
-        } else if cx.now.opens && record.at.seq > 1 {
+        } else if cx.begins_incarnation() && record.at.seq > 1 {
             tally.unknown(|| {
                 format!("the first records of incarnation {inc} of {server} are missing")
             });
@@ -96,22 +102,32 @@ A common bug is to record them again whenever the server catches up after a part
 
 #[derive(Default)]
 struct ServerJoins {
-    /// The last ServerJoining and ServerJoined of each server.
-    seen: PerServer<[Option<Stamp>; 2]>,
+    servers: PerServer<JoinRecords>,
+}
+
+/// A server's last ServerJoining and ServerJoined.
+#[derive(Default)]
+struct JoinRecords {
+    joining: Option<Stamp>,
+    joined: Option<Stamp>,
 }
 
 impl Rule for ServerJoins {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        let joined = matches!(record.event, Event::ServerJoined { .. });
-
-        let seen = self.seen.get_mut(server);
-        for stamp in seen.iter_mut() {
-            *stamp = stamp.filter(|at| at.inc == record.at.inc);
-        }
-
         let inc = record.at.inc;
-        if let Some(first) = seen[usize::from(joined)] {
+
+        // Forget the records of earlier incarnations.
+        let seen = self.servers.get_mut(server);
+        seen.joining.take_if(|at| at.inc != inc);
+        seen.joined.take_if(|at| at.inc != inc);
+
+        // Each of the two events occurs only once.
+        let previous = match record.event {
+            Event::ServerJoined { .. } => &mut seen.joined,
+            _ => &mut seen.joining,
+        };
+        if let Some(first) = *previous {
             let action = record.event.action().name();
             let failure = Failure::new(
                 format!("{server} recorded {action} twice in incarnation {inc}."),
@@ -119,9 +135,10 @@ impl Rule for ServerJoins {
             );
             return tally.fail(failure.shown_by(first, "first").shown_by(record.at, "second"));
         }
+        *previous = Some(record.at);
 
-        seen[usize::from(joined)] = Some(record.at);
-        if !joined || seen[0].is_some() {
+        // ServerJoining comes first.
+        if seen.joining.is_some() {
             return tally.met();
         }
 
@@ -167,8 +184,16 @@ candidate, even though this second timeout is what resolves a split vote.",
 
 #[derive(Default)]
 struct Candidacies {
-    /// An election timeout that the server has not acted on yet, and the term in which it occurred.
-    pending: PerServer<Option<(Stamp, Option<Term>)>>,
+    /// The election timeout that each server has not acted on yet.
+    pending: PerServer<Option<Timeout>>,
+}
+
+/// A CoordFail record.
+#[derive(Clone, Copy)]
+struct Timeout {
+    at: Stamp,
+    /// The server's term, if the record has a state.
+    term: Option<Term>,
 }
 
 impl Candidacies {
@@ -182,9 +207,11 @@ impl Candidacies {
             return tally.met();
         }
 
-        let pending = self.pending.get_mut(server);
-        let before = pending.replace((record.at, record.state.map(|state| state.term)));
-        let Some((first, _)) = before.filter(|(at, _)| at.inc == record.at.inc) else { return };
+        let timeout = Timeout { at: record.at, term: record.state.map(|state| state.term) };
+        let previous = self.pending.get_mut(server).replace(timeout);
+        let Some(previous) = previous.filter(|previous| previous.at.inc == record.at.inc) else {
+            return;
+        };
 
         let failure = Failure::new(
             format!(
@@ -196,7 +223,7 @@ impl Candidacies {
                  timeout."
             ),
         )
-        .shown_by(first, "no election follows this timeout")
+        .shown_by(previous.at, "no election follows this timeout")
         .shown_by(record.at, "the next timeout");
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
@@ -224,21 +251,27 @@ impl Rule for Candidacies {
         }
 
         let pending = self.pending.get_mut(server);
-        let Some((at, timeout_term)) = *pending else { return };
-        if at.inc != record.at.inc {
+        let Some(timeout) = *pending else { return };
+        if timeout.at.inc != record.at.inc {
             *pending = None;
             return;
         }
 
+        // Decide whether the record starts an election, or is a reason not to. An unknown term
+        // counts in the server's favour.
         let own_term = record.state.map(|state| state.term);
         let done = match record.event {
             Event::PreVoteRequest { .. } | Event::Proposal { .. } => true,
             Event::VoteConfirm { candidate_server_id, .. } => candidate_server_id != server,
+            // It hears from a leader.
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. } => {
                 own_term.is_none_or(|own_term| term >= own_term)
             }
-            Event::Recv { .. } => timeout_term
-                .is_none_or(|fired_term| own_term.is_none_or(|own_term| own_term > fired_term)),
+            // It has adopted a higher term.
+            Event::Recv { .. } => match (timeout.term, own_term) {
+                (Some(timeout_term), Some(own_term)) => own_term > timeout_term,
+                _ => true,
+            },
             // Without Recv events, only the answers show that a leader or a higher term was heard.
             Event::VoteReject { .. } | Event::AppendConfirm { .. } | Event::AppendReject { .. } => {
                 !cx.coverage.has(Action::Recv)

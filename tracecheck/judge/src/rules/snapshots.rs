@@ -60,13 +60,15 @@ impl ValidSnapshots {
         index: Index,
         at: Stamp,
     ) -> Option<Failure> {
-        let is_scripted =
+        if cx.commits.committed_before(index, at, &cx.order) {
+            return None;
+        }
+
+        // Accept entries whose commits cannot be in the trace: they precede it, or a scripted
+        // leader, which records no commits, may have made them.
+        let is_from_scripted_server =
             matches!(cx.step(server).trigger, Trigger::Message { from, .. } if !cx.is_judged(from));
-        let committed = cx.commits.committed_before(index, at, &cx.order);
-        if committed
-            || index <= self.initial_commit_index
-            || is_scripted
-            || cx.has_scripted_server()
+        if index <= self.initial_commit_index || is_from_scripted_server || cx.has_scripted_server()
         {
             return None;
         }
@@ -93,10 +95,13 @@ impl ValidSnapshots {
     ) -> Option<Failure> {
         let (before, _) = cx.step(server).before?;
         let after = record.state?;
+
+        // Only a step that removes entries after the snapshot is suspect.
         if before.last_index <= index || after.last_index >= before.last_index {
             return None;
         }
-        if cx.replica(server)?.snapshot_fits != Some((index, true)) {
+        // It has to remove them if the log conflicts with the snapshot.
+        if cx.replica(server)?.matching_snapshot != Some(index) {
             return None;
         }
 
@@ -157,7 +162,7 @@ impl Rule for ValidSnapshots {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
 
-        if cx.now.opens {
+        if cx.begins_incarnation() {
             *self.servers.get_mut(server) = SnapshotProgress::default();
         }
 
@@ -173,7 +178,7 @@ impl Rule for ValidSnapshots {
                     self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 }
                 self.servers.get_mut(server).written =
-                    Some((snap_index, at)).filter(|_| snap_index > 0);
+                    if snap_index > 0 { Some((snap_index, at)) } else { None };
                 return;
             }
             Event::Apply { index, .. } => {
@@ -247,29 +252,87 @@ order, or chunks from different leaders.",
     make: || Box::new(UnchangedSnapshots::default()),
 };
 
+/// An *original* is a snapshot whose data the judge has to trust: one that a service creates, or
+/// that was on disk before the trace began. Every other snapshot must be a copy of an original.
 #[derive(Default)]
 struct UnchangedSnapshots {
-    /// The term and the record of the first snapshot at each index.
-    terms: FxHashMap<Index, (Term, Stamp)>,
-    /// The digest and the first record of each different snapshot at an index.
-    originals: FxHashMap<Index, Vec<(u64, Stamp)>>,
-    /// The index and record of each snapshot that a service created, keyed by digest.
-    taken: FxHashMap<u64, (Index, Stamp)>,
-    /// The index of the snapshot that a server had before the trace began, until it is restored.
+    /// The different snapshots with each index, oldest first. They all have the same term.
+    originals: FxHashMap<Index, Vec<Snapshot>>,
+    /// The first snapshot that a service created with each digest.
+    taken: FxHashMap<u64, Snapshot>,
+    /// The index of the snapshot that a server had before the trace began, until the server passes
+    /// a snapshot to its service.
     preloaded: PerServer<Option<Index>>,
 }
 
+/// A snapshot as the record `at` describes it.
+#[derive(Clone, Copy)]
+struct Snapshot {
+    index: Index,
+    term: Term,
+    digest: u64,
+    at: Stamp,
+}
+
+impl Snapshot {
+    /// Adds the snapshot's record to a failure, as a witness.
+    fn add_to(&self, failure: Failure) -> Failure {
+        let Snapshot { index, term, at, .. } = *self;
+        failure.shown_by(at, format!("a snapshot with index {index} and term {term}"))
+    }
+}
+
 impl UnchangedSnapshots {
-    /// Checks that a snapshot that is written or installed is a copy of an original.
-    fn check_copy(&self, server: Server, index: Index, digest: u64) -> Option<Failure> {
-        let originals = self.originals.get(&index).map_or(&[][..], Vec::as_slice);
-        if originals.iter().any(|(original, _)| *original == digest) {
+    fn originals_at(&self, index: Index) -> &[Snapshot] {
+        self.originals.get(&index).map_or(&[], Vec::as_slice)
+    }
+
+    /// Judges the term of an original, and remembers the snapshot.
+    fn judge_original(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        snapshot: Snapshot,
+        tally: &mut Tally,
+    ) {
+        if let Some(failure) = self.check_term(cx, server, snapshot) {
+            return tally.fail(snapshot.add_to(failure));
+        }
+
+        let originals = self.originals.entry(snapshot.index).or_default();
+        if originals.iter().all(|original| original.digest != snapshot.digest) {
+            originals.push(snapshot);
+        }
+        tally.met();
+    }
+
+    /// Judges the data of a copy, and then everything that applies to an original.
+    fn judge_copy(&mut self, cx: &Context, server: Server, snapshot: Snapshot, tally: &mut Tally) {
+        if let Some(failure) = self.check_data(server, snapshot) {
+            let claim = format!("the creation of {server}'s snapshot");
+            return tally.fail_unless_missing(cx.missing(), claim, snapshot.add_to(failure));
+        }
+        self.judge_original(cx, server, snapshot, tally);
+    }
+
+    /// Checks that a copy has the data of an original with the same index.
+    fn check_data(
+        &self,
+        server: Server,
+        Snapshot { index, digest, .. }: Snapshot,
+    ) -> Option<Failure> {
+        let originals = self.originals_at(index);
+        if originals.iter().any(|original| original.digest == digest) {
             return None;
         }
+
+        // If a service created this data for another index, the index is wrong.
         if let Some(origin) = self.taken.get(&digest) {
-            return Some(wrong_index_failure(server, index, *origin));
+            return Some(wrong_index_failure(server, index, origin));
         }
-        // A leader that the test simulates records nothing, so the first copy is the original.
+
+        // Without any original, accept the first copy as one. A scripted leader, which records
+        // nothing, may have sent it.
         if originals.is_empty() {
             return None;
         }
@@ -281,46 +344,37 @@ impl UnchangedSnapshots {
             ),
             format!("{server} should have exactly the bytes that the snapshot was created with."),
         );
-        Some(failure.shown_by_all(originals.iter().map(|(_, at)| (*at, "other data"))))
+        Some(failure.shown_by_all(originals.iter().map(|original| (original.at, "other data"))))
     }
 
-    /// Checks a snapshot's term against earlier snapshots at its index, or else against the log.
-    fn check_term(
-        &self,
-        cx: &Context,
-        server: Server,
-        index: Index,
-        term: Term,
-    ) -> Option<Failure> {
-        let (expected, contrast, at, note) = match self.terms.get(&index) {
-            Some(&(first, _)) if first == term => return None,
-            Some(&(first, at)) => {
-                let contrast = format!("the one on {} has term {first}", at.node);
-                (first, contrast, at, format!("has term {first}"))
-            }
-            None => {
-                let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
-                let committed = commit.entry_term;
-                let contrast = format!("entry {index} was committed with term {committed}");
-                (committed, contrast, commit.at, format!("entry {index} of term {committed}"))
-            }
-        };
+    /// Checks a snapshot's term against the first snapshot at its index. If it is the first, checks
+    /// it against the commits.
+    fn check_term(&self, cx: &Context, server: Server, snapshot: Snapshot) -> Option<Failure> {
+        let index = snapshot.index;
 
-        let failure = Failure::new(
-            format!(
-                "{server} has a snapshot up to entry {index} with term {term}, but {contrast}."
-            ),
-            format!(
-                "{server} should have used term {expected}, the term of entry {index}, for the \
-                 snapshot."
-            ),
-        );
-        Some(failure.shown_by(at, note))
+        if let Some(&Snapshot { term, at, .. }) = self.originals_at(index).first() {
+            if term == snapshot.term {
+                return None;
+            }
+            let evidence = format!("the one on {} has term {term}", at.node);
+            let failure = wrong_term_failure(server, snapshot, term, &evidence);
+            return Some(failure.shown_by(at, format!("has term {term}")));
+        }
+
+        let commit = cx.commits.at(index).find(|commit| commit.entry_term != snapshot.term)?;
+        let term = commit.entry_term;
+        let evidence = format!("entry {index} was committed with term {term}");
+        let failure = wrong_term_failure(server, snapshot, term, &evidence);
+        Some(failure.shown_by(commit.at, format!("entry {index} of term {term}")))
     }
 
     /// Checks a commit against a snapshot that was recorded before it.
     fn check_commit(&self, index: Index, entry_term: Term, commit: Stamp) -> Option<Failure> {
-        let &(term, at) = self.terms.get(&index).filter(|(term, _)| *term != entry_term)?;
+        let &Snapshot { term, at, .. } = self.originals_at(index).first()?;
+        if term == entry_term {
+            return None;
+        }
+
         let failure = Failure::new(
             format!(
                 "{} committed entry {index} with term {entry_term}, but {} has a snapshot up to \
@@ -338,12 +392,26 @@ impl UnchangedSnapshots {
     }
 }
 
-/// Reports a snapshot whose data does not correspond to its index.
-fn wrong_index_failure(
+/// Reports a snapshot that should have the term `expected`. `evidence` is a clause that says why.
+fn wrong_term_failure(
     server: Server,
-    index: Index,
-    (snapshot_index, at): (Index, Stamp),
+    snapshot: Snapshot,
+    expected: Term,
+    evidence: &str,
 ) -> Failure {
+    let Snapshot { index, term, .. } = snapshot;
+    Failure::new(
+        format!("{server} has a snapshot up to entry {index} with term {term}, but {evidence}."),
+        format!(
+            "{server} should have used term {expected}, the term of entry {index}, for the \
+             snapshot."
+        ),
+    )
+}
+
+/// Reports a snapshot that has the data of `origin`, but another index.
+fn wrong_index_failure(server: Server, index: Index, origin: &Snapshot) -> Failure {
+    let Snapshot { index: snapshot_index, at, .. } = *origin;
     let failure = Failure::new(
         format!(
             "{server} has a snapshot with index {index}, but its data is the state after entry \
@@ -362,42 +430,34 @@ impl Rule for UnchangedSnapshots {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
 
-        let (index, term, digest, is_original) = match record.event {
-            Event::SnapshotTaken { index, term, digest } => {
-                self.taken.entry(digest).or_insert((index, at));
-                (index, term, digest, true)
-            }
-            Event::SnapshotWrite { index, term, digest } => (index, term, digest, false),
-            Event::SnapshotInstalled { index, term, digest } => {
-                (index, term, digest, self.preloaded.get_mut(server).take() == Some(index))
-            }
+        match record.event {
             Event::Restored { snap_index, .. } if at.inc == 1 => {
                 *self.preloaded.get_mut(server) = Some(snap_index);
-                return;
+            }
+            Event::SnapshotTaken { index, term, digest } => {
+                let snapshot = Snapshot { index, term, digest, at };
+                self.taken.entry(digest).or_insert(snapshot);
+                self.judge_original(cx, server, snapshot, tally);
+            }
+            Event::SnapshotWrite { index, term, digest } => {
+                self.judge_copy(cx, server, Snapshot { index, term, digest, at }, tally);
+            }
+            Event::SnapshotInstalled { index, term, digest } => {
+                // Only the first snapshot that a service receives can predate the trace.
+                let preloaded_index = self.preloaded.get_mut(server).take();
+                let snapshot = Snapshot { index, term, digest, at };
+                if preloaded_index == Some(index) {
+                    self.judge_original(cx, server, snapshot, tally);
+                } else {
+                    self.judge_copy(cx, server, snapshot, tally);
+                }
             }
             Event::CoordCommit { index, entry_term, .. } => {
                 if let Some(failure) = self.check_commit(index, entry_term, at) {
                     tally.fail(failure);
                 }
-                return;
             }
-            _ => return,
-        };
-
-        let note = || format!("a snapshot with index {index} and term {term}");
-        if !is_original && let Some(failure) = self.check_copy(server, index, digest) {
-            let claim = format!("the creation of {server}'s snapshot");
-            return tally.fail_unless_missing(cx.missing(), claim, failure.shown_by(at, note()));
+            _ => {}
         }
-        if let Some(failure) = self.check_term(cx, server, index, term) {
-            return tally.fail(failure.shown_by(at, note()));
-        }
-
-        self.terms.entry(index).or_insert((term, at));
-        let originals = self.originals.entry(index).or_default();
-        if originals.iter().all(|(original, _)| *original != digest) {
-            originals.push((digest, at));
-        }
-        tally.met();
     }
 }

@@ -60,11 +60,15 @@ impl Readiness {
         };
 
         for server in cx.all_servers.iter().copied().filter(is_required) {
+            // Find the server's report. If the trace records none, it only matters that the server
+            // joined before SystemReady.
             let joined = self.joined.get(server).copied().flatten();
             let report = if cx.coverage.has(Action::Told) {
                 self.join_reports.get(server).copied().flatten()
+            } else if joined.is_some_and(|joined| cx.order.happens_before(joined, ready)) {
+                Some(ready)
             } else {
-                joined.filter(|joined| cx.order.happens_before(*joined, ready)).and(Some(ready))
+                None
             };
             let Some(report) = report else {
                 let message = format!(
@@ -107,7 +111,8 @@ impl Readiness {
             );
         }
 
-        // If several processes wrote the trace, their records are ordered only by messages.
+        // No operation may come first. The order of the lines decides that, unless several
+        // processes wrote the trace: their records are ordered only by messages.
         let follows_lines = cx.coverage.is_kit && !cx.lost_tails;
         let mut operations = self.early_operations.iter().copied();
         if let Some(early_invoke) =
@@ -121,10 +126,12 @@ impl Readiness {
             );
         }
 
-        if let Some(failure) = self.check_all_joined(cx, at) {
-            return Some(failure);
-        }
+        self.check_all_joined(cx, at).or_else(|| self.check_coordinator(cx, at))
+    }
 
+    /// Checks that the controller could have known of a coordinator at `at`. A scripted one need
+    /// not record its election.
+    fn check_coordinator(&self, cx: &Context, at: Stamp) -> Option<Failure> {
         if cx.has_scripted_server()
             || self.elected.values().any(|elected| cx.order.happens_before(*elected, at))
         {
@@ -180,7 +187,7 @@ impl Rule for Readiness {
         if !cx.coverage.promises_readiness || self.ready.is_some() {
             return;
         }
-        let witness = match (self.early_operations.first(), cx.run_end) {
+        let (at, note) = match (self.early_operations.first(), cx.run_end) {
             (Some(operation), _) if end != End::Truncated => (*operation, "a client operation"),
             (None, Some(run_end)) if end == End::Complete => (run_end.at, "the run completes"),
             _ => return,
@@ -190,7 +197,7 @@ impl Rule for Readiness {
             "The header lists SystemReady, but the run went on without recording it.",
             "SystemReady should have been recorded before the first client operation.",
         );
-        let failure = failure.shown_by(witness.0, witness.1);
+        let failure = failure.shown_by(at, note);
         tally.fail_unless_missing(cx.missing(), "SystemReady", failure);
     }
 }

@@ -13,6 +13,18 @@ struct Level<const W: usize> {
     queue: Vec<Configuration<W>>,
 }
 
+impl<const W: usize> Level<W> {
+    /// Queues a configuration, unless an earlier one dominates it.
+    fn add(&mut self, configuration: Configuration<W>) {
+        let is_new = self.seen.insert(&configuration);
+        if is_new {
+            self.queue.push(configuration);
+        }
+    }
+}
+
+/// Searches for at most `steps` steps. Only the verdict is returned, because the search keeps no
+/// paths.
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(None),
@@ -22,9 +34,10 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
     let mut moves = Moves::new(timeline);
     let mut candidates = Vec::new();
     let mut levels: SortedMap<u32, Level<W>> = SortedMap::default();
-    add(&mut levels, timeline.closed, first);
+    add(&mut levels, timeline.returning_slots, first);
     let mut max_level = first.level;
 
+    // Expand one level at a time. A step adds to the queue of this level or of a later one.
     while let Some((number, mut level)) = levels.pop_first() {
         max_level = number;
         let mut next = 0;
@@ -45,26 +58,22 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
                 let Some(to) = apply(timeline, &current, *step, drop) else { continue };
                 match advance(timeline, to, drop) {
                     Arrival::Goal => return Outcome::Found(None),
-                    Arrival::AtReturn(to) if to.level == number => {
-                        if level.seen.insert(&to) {
-                            level.queue.push(to);
-                        }
-                    }
-                    Arrival::AtReturn(to) => add(&mut levels, timeline.closed, to),
+                    Arrival::AtReturn(to) if to.level == number => level.add(to),
+                    Arrival::AtReturn(to) => add(&mut levels, timeline.returning_slots, to),
                 }
             }
         }
     }
 
-    Outcome::NoOrder(None, timeline.returning_operation(max_level))
+    Outcome::NoOrder { attempt: None, stuck_at: timeline.returning_operation(max_level) }
 }
 
-fn add<const W: usize>(levels: &mut SortedMap<u32, Level<W>>, closed: u32, at: Configuration<W>) {
-    let level = levels.get_or_insert_with(at.level, || Level {
-        seen: VisitedSet::new(closed),
-        queue: Vec::new(),
-    });
-    if level.seen.insert(&at) {
-        level.queue.push(at);
-    }
+/// Adds a configuration to its level, creating the level if necessary.
+fn add<const W: usize>(
+    levels: &mut SortedMap<u32, Level<W>>,
+    returning_slots: u32,
+    at: Configuration<W>,
+) {
+    let new_level = || Level { seen: VisitedSet::new(returning_slots), queue: Vec::new() };
+    levels.get_or_insert_with(at.level, new_level).add(at);
 }

@@ -3,7 +3,7 @@
 use crate::linear::step::Symbol;
 use rustc_hash::FxHashMap;
 
-/// A set of slots.
+/// A set of slots, in `W` words of 64 bits. Each pending operation has a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Mask<const W: usize>([u64; W]);
 
@@ -56,7 +56,7 @@ pub(super) struct Configuration<const W: usize> {
 /// from B is also possible from A.
 pub(super) struct VisitedSet<const W: usize> {
     /// Slots below this number belong to operations that return.
-    closed: u32,
+    returning_slots: u32,
     /// The head of each chain in `masks`. A chain links configurations that differ only in
     /// operations with unknown outcomes.
     heads: FxHashMap<(Mask<W>, u32, Symbol), u32>,
@@ -67,12 +67,12 @@ pub(super) struct VisitedSet<const W: usize> {
 const END_OF_CHAIN: u32 = u32::MAX;
 
 impl<const W: usize> VisitedSet<W> {
-    pub(super) fn new(closed: u32) -> Self {
-        VisitedSet { closed, heads: FxHashMap::default(), masks: Vec::new() }
+    pub(super) fn new(returning_slots: u32) -> Self {
+        VisitedSet { returning_slots, heads: FxHashMap::default(), masks: Vec::new() }
     }
 
     fn key(&self, configuration: &Configuration<W>) -> (Mask<W>, u32, Symbol) {
-        (configuration.mask.below(self.closed), configuration.level, configuration.state)
+        (configuration.mask.below(self.returning_slots), configuration.level, configuration.state)
     }
 
     /// Iterates over the masks in a chain, starting at this index.

@@ -8,19 +8,23 @@ use super::timeline::Timeline;
 /// A configuration and its predecessor.
 struct SearchNode<const W: usize> {
     configuration: Configuration<W>,
+    /// The predecessor's index among the nodes.
     parent: u32,
+    /// The step that leads here from the predecessor.
     step: u32,
 }
 
+/// The `parent` and the `step` of the first node.
 const ROOT: u32 = u32::MAX;
 
+/// Searches for at most `steps` steps. Returns the order, or else the attempt that got furthest.
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
         Arrival::AtReturn(first) => first,
     };
 
-    let mut seen = VisitedSet::new(timeline.closed);
+    let mut seen = VisitedSet::new(timeline.returning_slots);
     seen.insert(&first);
     let mut moves = Moves::new(timeline);
     let mut candidates = Vec::new();
@@ -51,7 +55,8 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
                     return Outcome::Found(Some(replay::<W>(timeline, &path)));
                 }
                 Arrival::AtReturn(to) => {
-                    if seen.insert(&to) {
+                    let is_new = seen.insert(&to);
+                    if is_new {
                         let index = nodes.len() as u32;
                         nodes.push(SearchNode { configuration: to, parent: current, step: *step });
                         stack.push(index);
@@ -62,9 +67,8 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
     }
 
     let path = path_to(&nodes, deepest_node);
-    let stuck_operation =
-        timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
-    Outcome::NoOrder(Some(replay::<W>(timeline, &path)), stuck_operation)
+    let stuck_at = timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
+    Outcome::NoOrder { attempt: Some(replay::<W>(timeline, &path)), stuck_at }
 }
 
 /// Returns the steps that were chosen on the path to a node.
@@ -96,9 +100,11 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
         for step in &order {
             done[*step as usize] = true;
         }
-        let remaining_steps = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
-        order
-            .extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));
+        for (index, step) in (0..).zip(&timeline.problem.steps) {
+            if step.returns() && !done[index as usize] {
+                order.push(index);
+            }
+        }
     }
 
     order

@@ -24,10 +24,13 @@ use timeline::Timeline;
 pub(crate) enum Outcome {
     /// There is a valid order. A depth-first search returns it, as the steps that took effect.
     Found(Option<Vec<u32>>),
-    /// There is no valid order. A depth-first search returns its best attempt: the steps up to the
-    /// last return that it got past. The second field is the history index of the operation where
-    /// the search got stuck.
-    NoOrder(Option<Vec<u32>>, u32),
+    /// There is no valid order.
+    NoOrder {
+        /// A depth-first search's best attempt: the steps up to the last return that it got past.
+        attempt: Option<Vec<u32>>,
+        /// The history index of the operation where the search got stuck.
+        stuck_at: u32,
+    },
     /// The step limit was reached.
     OutOfSteps,
     /// This many operations are pending at once, which is more than a mask can represent.
@@ -52,7 +55,8 @@ const MAX_PENDING: usize = 64 * 64;
 /// Searches for at most `steps` steps, and subtracts the number used from `steps`.
 pub(crate) fn search(problem: Problem<'_>, strategy: Strategy, steps: &mut u64) -> Outcome {
     let timeline = Timeline::new(problem);
-    // Each width is a copy of the search, and adds to every first build.
+    // Use the narrowest mask that fits. There are only three widths, because each is a copy of the
+    // search, and adds to every first build.
     match timeline.width() {
         0..=64 => search_with_mask::<1>(timeline, strategy, steps),
         65..=256 => search_with_mask::<4>(timeline, strategy, steps),

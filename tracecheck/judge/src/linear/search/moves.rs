@@ -10,7 +10,7 @@
 use super::configuration::{Configuration, Mask};
 use super::timeline::Timeline;
 use super::upcoming::UseCounts;
-use crate::linear::step::{Effect, Symbol, UNOBSERVABLE};
+use crate::linear::step::{Effect, Step, Symbol, UNOBSERVABLE};
 use crate::linear::values::BeforeAppend;
 
 /// Where the search ends up after advancing past as many returns as possible.
@@ -45,14 +45,16 @@ impl Moves {
         self.round += 1;
         out.clear();
 
-        let closed = timeline.pending(from.level).len();
-        for index in 0..closed + timeline.open(from.level).len() {
-            let step = if index < closed {
+        // Go through the pending steps that return, and then through those that never do.
+        let returning_count = timeline.pending(from.level).len();
+        for index in 0..returning_count + timeline.open(from.level).len() {
+            let step = if index < returning_count {
                 timeline.pending(from.level)[index]
             } else {
-                timeline.open(from.level)[index - closed]
+                timeline.open(from.level)[index - returning_count]
             };
 
+            // Skip steps that have taken effect, and reads, which `advance` applies.
             if from.mask.contains(timeline.slots[step as usize])
                 || matches!(timeline.step(step).effect, Effect::Read(_) | Effect::ReadOther(_))
             {
@@ -63,7 +65,7 @@ impl Moves {
             let round = &mut self.rounds[timeline.classes[step as usize] as usize];
             if *round != self.round {
                 *round = self.round;
-                if index < closed || is_needed(timeline, from, step) {
+                if index < returning_count || is_needed(timeline, from, step) {
                     out.push(step);
                 }
             }
@@ -93,6 +95,8 @@ pub(super) fn advance<const W: usize>(
         let is_unconstrained = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
         let mut has_observer = time < timeline.upcoming.last_observer;
 
+        // Apply the pending steps that cannot harm any other: reads that the value satisfies, and
+        // unobservable writes if the current value is unobservable too.
         for step in timeline.pending(at.level) {
             let slot = timeline.slots[*step as usize];
             if at.mask.contains(slot) {
@@ -115,10 +119,12 @@ pub(super) fn advance<const W: usize>(
             }
         }
 
+        // If no operation depends on the value any more, the remaining ones fit in any order.
         if !has_observer {
             return Arrival::Goal;
         }
 
+        // Move past the return if its operation has taken effect, which frees its slot.
         let slot = timeline.slots[*returning_step as usize];
         if !at.mask.contains(slot) {
             return Arrival::AtReturn(at);
@@ -157,7 +163,7 @@ pub(super) fn apply<const W: usize>(
     to.mask.set(timeline.slots[step as usize]);
 
     let time = timeline.time(from.level);
-    if let (Effect::Write(_), false) = (effect, timeline.problem.has_failed_cas) {
+    if matches!(effect, Effect::Write(_)) && !timeline.problem.has_failed_cas {
         // Unobservable writes can take effect immediately before this step.
         for other in timeline.pending(from.level) {
             let slot = timeline.slots[*other as usize];
@@ -171,35 +177,35 @@ pub(super) fn apply<const W: usize>(
     }
     on_step(step);
 
+    // Prune the result if a later operation needs a value that can no longer be produced.
     let is_hopeless = (from.state != state && has_too_few_writers(timeline, &to, from.state))
         || has_too_few_writers(timeline, &to, state)
         || (matches!(effect, Effect::Append(_)) && has_diverged(timeline, &to))
         || is_missing_appends(timeline, &to);
-    (!is_hopeless).then_some(to)
+    if is_hopeless { None } else { Some(to) }
 }
 
 /// Returns the value after a step, or `None` if the step contradicts the current value.
 fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Option<Symbol> {
     match effect {
-        Effect::Read(symbol) => (symbol == state).then_some(state),
-        Effect::ReadOther(symbol) => (symbol != state).then_some(state),
+        Effect::Read(symbol) if symbol == state => Some(state),
+        Effect::ReadOther(symbol) if symbol != state => Some(state),
+        Effect::Swap(from, to) if from == state => Some(to),
+        Effect::Read(_) | Effect::ReadOther(_) | Effect::Swap(..) => None,
         Effect::Write(symbol) => Some(symbol),
-        Effect::Swap(from, to) => (from == state).then_some(to),
         Effect::Append(text) => Some(timeline.problem.values.append(state, text)),
     }
 }
 
-/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag
-/// indicating whether it is mandatory.
+/// Iterates over the pending steps that have not taken effect yet.
 fn remaining<'b, const W: usize>(
     timeline: &'b Timeline<'_>,
     at: &'b Configuration<W>,
-) -> impl Iterator<Item = (Effect, bool)> + 'b {
+) -> impl Iterator<Item = &'b Step> + 'b {
     let steps = timeline.pending(at.level).iter().chain(timeline.open(at.level));
-    steps.filter(|step| !at.mask.contains(timeline.slots[**step as usize])).map(|step| {
-        let step = timeline.step(*step);
-        (step.effect, step.returns())
-    })
+    steps
+        .filter(|step| !at.mask.contains(timeline.slots[**step as usize]))
+        .map(|step| timeline.step(*step))
 }
 
 /// Whether this value is needed more times than it can still be written.
@@ -211,12 +217,13 @@ fn has_too_few_writers<const W: usize>(
     let values = &timeline.problem.values;
     let Some(position) = values.position(value) else { return false };
 
+    // Count the uses by steps that are invoked later, and add those by pending ones.
     let mut count = timeline.upcoming.uses_later(position, timeline.time(at.level));
-    for (effect, is_required) in remaining(timeline, at) {
+    for step in remaining(timeline, at) {
         let UseCounts { reads, swaps, writers } = &mut count;
-        match effect {
+        match step.effect {
             Effect::Read(symbol) if symbol == value => *reads += 1,
-            Effect::Swap(from, _) if from == value && is_required => *swaps += 1,
+            Effect::Swap(from, _) if from == value && step.returns() => *swaps += 1,
             Effect::Swap(_, to) if to == value => *writers += 1,
             Effect::Write(symbol) if symbol == value => *writers += 1,
             Effect::Append(text) if values.text(position).ends_with(values.text_of(text)) => {
@@ -226,34 +233,37 @@ fn has_too_few_writers<const W: usize>(
         }
     }
 
-    let needed = count.swaps.max(usize::from(count.reads > 0));
-    needed > count.writers + usize::from(at.state == value)
+    // Each swap consumes the value, whereas all reads can share one write of it.
+    let needed = if count.reads > 0 { count.swaps.max(1) } else { count.swaps };
+    let available = if at.state == value { count.writers + 1 } else { count.writers };
+    needed > available
 }
 
 /// Whether only appends remain, but an operation still needs a value that does not start with the
 /// current one.
 fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
-    let replaces = |effect: Effect| matches!(effect, Effect::Write(_) | Effect::Swap(..));
-    if timeline.upcoming.last_overwriter > time
-        || remaining(timeline, at).any(|(effect, _)| replaces(effect))
-    {
+    let replaces = |step: &Step| matches!(step.effect, Effect::Write(_) | Effect::Swap(..));
+    if timeline.upcoming.last_overwriter > time || remaining(timeline, at).any(replaces) {
         return false;
     }
 
-    let (from, to) = timeline.problem.values.extensions(at.state);
-    let is_in_range = |low: u32, high: u32| from <= low && high < to;
-    let is_reachable =
-        timeline.upcoming.positions_later(time).is_none_or(|(low, high)| is_in_range(low, high));
-    let pending_reachable = remaining(timeline, at).all(|(effect, _)| match effect {
-        Effect::Read(symbol) => timeline
-            .problem
-            .values
-            .position(symbol)
-            .is_none_or(|position| is_in_range(position, position)),
-        _ => true,
-    });
-    !(is_reachable && pending_reachable)
+    // Check the steps that are invoked later.
+    let values = &timeline.problem.values;
+    let reachable = values.extensions(at.state);
+    if let Some(needed) = timeline.upcoming.positions_later(time)
+        && (needed.lowest < reachable.start || needed.highest >= reachable.end)
+    {
+        return true;
+    }
+
+    // Check the pending reads.
+    remaining(timeline, at).any(|step| match step.effect {
+        Effect::Read(symbol) => {
+            values.position(symbol).is_some_and(|position| !reachable.contains(&position))
+        }
+        _ => false,
+    })
 }
 
 /// Whether an operation will soon need a value that the remaining writes and appends cannot
@@ -264,17 +274,20 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
         return false;
     }
 
+    // Sort the pending steps by what they supply and need.
     let mut appends = Vec::new();
     let mut writes = Vec::new();
     let mut needed = Vec::new();
-    for (effect, is_required) in remaining(timeline, at) {
-        match effect {
+    for step in remaining(timeline, at) {
+        match step.effect {
             Effect::Append(text) => appends.push(text),
             Effect::Write(symbol) => writes.push(symbol),
             Effect::Read(symbol) => needed.push(symbol),
             Effect::Swap(from, to) => {
                 writes.push(to);
-                needed.extend(is_required.then_some(from));
+                if step.returns() {
+                    needed.push(from);
+                }
             }
             Effect::ReadOther(_) => {}
         }
@@ -286,23 +299,41 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
     }
 
     needed.extend(timeline.upcoming.next_observed(time));
-    let can_be_written = |timeline: &Timeline<'_>, symbol: Symbol| {
-        symbol == at.state
-            || writes.contains(&symbol)
-            || timeline.upcoming.writes_later(symbol, time)
-    };
+    let supply = Supply { current: at.state, writes, appends, time };
+    needed.into_iter().any(|symbol| supply.cannot_produce(timeline, symbol))
+}
 
-    needed.into_iter().any(|mut symbol| {
+/// What a configuration can build values from, in addition to the steps invoked after `time`.
+struct Supply {
+    current: Symbol,
+    /// The values of the pending writes.
+    writes: Vec<Symbol>,
+    /// The strings of the pending appends.
+    appends: Vec<u32>,
+    time: u32,
+}
+
+impl Supply {
+    /// Whether a value is certainly out of reach. Removes appended strings from its end until it is
+    /// the current value or one that can still be written.
+    fn cannot_produce(&self, timeline: &mut Timeline<'_>, mut symbol: Symbol) -> bool {
         let mut used: Vec<u32> = Vec::new();
-        while !can_be_written(timeline, symbol) {
-            let BeforeAppend::Unique(text, before) = timeline.problem.values.before_append(symbol)
-            else {
-                return timeline.problem.values.before_append(symbol) == BeforeAppend::NotAppended;
+        while symbol != self.current
+            && !self.writes.contains(&symbol)
+            && !timeline.upcoming.writes_later(symbol, self.time)
+        {
+            let (text, before) = match timeline.problem.values.before_append(symbol) {
+                BeforeAppend::Unique { text, before } => (text, before),
+                BeforeAppend::NotAppended => return true,
+                BeforeAppend::Ambiguous => return false,
             };
 
+            // Each append can be used only once.
             used.push(text);
             let count = |list: &[u32]| list.iter().filter(|other| **other == text).count();
-            if count(&used) > count(&appends) + timeline.upcoming.appends_later(text, time) {
+            if count(&used)
+                > count(&self.appends) + timeline.upcoming.appends_later(text, self.time)
+            {
                 return true;
             }
             if used.len() > MAX_APPEND_CHAIN {
@@ -311,10 +342,10 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
             symbol = before;
         }
         false
-    })
+    }
 }
 
-/// The maximum number of appends to one value that `is_missing_appends` follows.
+/// The maximum number of appends to one value that [`Supply::cannot_produce`] follows.
 const MAX_APPEND_CHAIN: usize = 64;
 
 /// Whether a pending operation needs the effect of `step`, whose outcome is unknown.

@@ -19,7 +19,7 @@ pub(super) struct Timeline<'a> {
     /// permanent slots above them.
     pub(super) slots: Vec<u32>,
     /// The number of slots for steps that return.
-    pub(super) closed: u32,
+    pub(super) returning_slots: u32,
     /// The steps that are pending at each level and eventually return, in return order.
     pending: Vec<u32>,
     /// The start of each level in `pending`.
@@ -43,32 +43,35 @@ impl<'a> Timeline<'a> {
             steps[left as usize].returned.cmp(&steps[right as usize].returned)
         });
 
-        let (mut slots, closed) = assign_slots(steps, &order);
-        for (slot, step) in (closed..).zip(&open) {
+        let (mut slots, returning_slots) = assign_slots(steps, &order);
+        for (slot, step) in (returning_slots..).zip(&open) {
             slots[*step as usize] = slot;
         }
 
+        // Find the steps that are pending at each level.
         let (pending, level_offsets) = pending(steps, &order);
-        let count_invoked_before = |step: &u32| {
+        let mut open_counts = Vec::with_capacity(order.len());
+        for step in &order {
             let time = steps[*step as usize].returned;
-            open.partition_point(|other| steps[*other as usize].invoked < time) as u32
-        };
-        let open_counts = order.iter().map(count_invoked_before).collect();
+            let count = open.partition_point(|other| steps[*other as usize].invoked < time);
+            open_counts.push(count as u32);
+        }
 
-        let mut ids: FxHashMap<Effect, u32> = FxHashMap::default();
-        let mut class_of = |step: &Step| {
-            let next = ids.len() as u32;
-            *ids.entry(step.effect).or_insert(next)
-        };
-        let classes = steps.iter().map(&mut class_of).collect();
-        let class_count = ids.len();
+        // Number the distinct effects.
+        let mut class_by_effect: FxHashMap<Effect, u32> = FxHashMap::default();
+        let mut classes = Vec::with_capacity(steps.len());
+        for step in steps {
+            let next_class = class_by_effect.len() as u32;
+            classes.push(*class_by_effect.entry(step.effect).or_insert(next_class));
+        }
+        let class_count = class_by_effect.len();
 
         let upcoming = Upcoming::new(&problem);
         Timeline {
             problem,
             order,
             slots,
-            closed,
+            returning_slots,
             pending,
             level_offsets,
             open,
@@ -81,7 +84,7 @@ impl<'a> Timeline<'a> {
 
     /// Returns the number of bits in a mask.
     pub(super) fn width(&self) -> usize {
-        self.closed as usize + self.open.len()
+        self.returning_slots as usize + self.open.len()
     }
 
     pub(super) fn step(&self, step: u32) -> &Step {
@@ -118,6 +121,7 @@ fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     let mut used = 0;
     let mut returned = 0;
     for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.returns()) {
+        // Free the slots of the steps that returned before this one was invoked.
         while steps[order[returned] as usize].returned < step.invoked {
             free.push(Reverse(slots[order[returned] as usize]));
             returned += 1;
@@ -131,30 +135,25 @@ fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
 /// Returns the steps that are pending at each level and eventually return, in return order, along
 /// with the start offset of each level.
 fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
-    let closed: Vec<u32> =
-        (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
     let returned_at = |step: u32| steps[step as usize].returned;
+    let mut not_invoked = (0_u32..).zip(steps).filter(|(_, step)| step.returns()).peekable();
 
     let mut pending = Vec::with_capacity(steps.len() * 2);
     let mut level_offsets = vec![0];
-    let mut now: Vec<u32> = Vec::new();
-    let mut invoked: usize = 0;
+    let mut running: Vec<u32> = Vec::new();
 
-    for step in order {
-        while closed
-            .get(invoked)
-            .is_some_and(|next| steps[*next as usize].invoked < returned_at(*step))
-        {
-            let new = closed[invoked];
-            let index = now.partition_point(|other| returned_at(*other) < returned_at(new));
-            now.insert(index, new);
-            invoked += 1;
+    for &returning in order {
+        // Add the steps that are invoked before this return, keeping the list in return order.
+        let time = returned_at(returning);
+        while let Some((index, step)) = not_invoked.next_if(|(_, step)| step.invoked < time) {
+            let position = running.partition_point(|other| returned_at(*other) < step.returned);
+            running.insert(position, index);
         }
 
-        pending.extend_from_slice(&now);
+        pending.extend_from_slice(&running);
         level_offsets.push(pending.len());
         // The first element is the step that returns at this level.
-        now.remove(0);
+        running.remove(0);
     }
 
     (pending, level_offsets)

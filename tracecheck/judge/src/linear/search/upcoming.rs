@@ -33,8 +33,15 @@ pub(super) struct UseCounts {
 struct Observer {
     invoked: u32,
     value: Symbol,
-    /// The lowest and highest positions of the values needed by this step or a later one.
-    positions: (u32, u32),
+    /// The positions of the values needed by this step or a later one.
+    positions: Positions,
+}
+
+/// The lowest and highest position of some values, in the sorted list of all observed ones.
+#[derive(Clone, Copy)]
+pub(super) struct Positions {
+    pub(super) lowest: u32,
+    pub(super) highest: u32,
 }
 
 /// The invocations of all steps, grouped by the values they need and produce. Times are ranks, as
@@ -79,18 +86,20 @@ impl Upcoming {
         let mut by_text: FxHashMap<&str, Vec<u32>> = FxHashMap::default();
         for step in &problem.steps {
             let invoked = step.invoked;
+
+            // Index the step by the value that it needs, or the string that it appends.
             match step.effect {
                 Effect::Read(value) | Effect::Swap(value, _) if step.returns() => {
                     upcoming.last_observer = invoked;
                     let position = values.position(value).unwrap_or(0);
-                    upcoming.observers.push(Observer {
-                        invoked,
-                        value,
-                        positions: (position, position),
-                    });
+                    let positions = Positions { lowest: position, highest: position };
+                    upcoming.observers.push(Observer { invoked, value, positions });
+
                     let uses = &mut upcoming.uses[position as usize];
-                    let is_read = matches!(step.effect, Effect::Read(_));
-                    if is_read { &mut uses.reads } else { &mut uses.swaps }.push(invoked);
+                    match step.effect {
+                        Effect::Read(_) => uses.reads.push(invoked),
+                        _ => uses.swaps.push(invoked),
+                    }
                 }
                 Effect::ReadOther(_) => upcoming.last_observer = invoked,
                 Effect::Append(text) => {
@@ -100,6 +109,7 @@ impl Upcoming {
                 _ => {}
             }
 
+            // Index it by the value that it writes.
             if let Effect::Write(value) | Effect::Swap(_, value) = step.effect {
                 upcoming.last_overwriter = invoked;
                 upcoming.writes.entry(value).or_default().push(invoked);
@@ -113,9 +123,10 @@ impl Upcoming {
 
         // Widen each observer's range of positions to include those of all later observers.
         for index in (1..upcoming.observers.len()).rev() {
-            let (low, high) = upcoming.observers[index].positions;
-            let before = &mut upcoming.observers[index - 1].positions;
-            *before = (before.0.min(low), before.1.max(high));
+            let later = upcoming.observers[index].positions;
+            let earlier = &mut upcoming.observers[index - 1].positions;
+            earlier.lowest = earlier.lowest.min(later.lowest);
+            earlier.highest = earlier.highest.max(later.highest);
         }
 
         upcoming
@@ -161,7 +172,7 @@ impl Upcoming {
     }
 
     /// Returns the lowest and highest positions of the values needed by steps invoked after `time`.
-    pub(super) fn positions_later(&self, time: u32) -> Option<(u32, u32)> {
+    pub(super) fn positions_later(&self, time: u32) -> Option<Positions> {
         self.observers_after(time).first().map(|observer| observer.positions)
     }
 }

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{role_name, server_or_none};
-use tracecheck_schema::{Action, Event, Index, Record, Role, Server, State, Term};
+use tracecheck_schema::{Action, EntryId, Event, Index, Record, Role, Server, State, Term};
 
 pub(crate) const DS7: RuleInfo = RuleInfo {
     id: "DS7",
@@ -164,10 +164,15 @@ fn find_log_mismatch(cx: &Context, server: Server, state: &State) -> Option<Mism
     let difference = (state.last_term, state.last_index).cmp(&(term, index));
     // A server with a real disk may put off a write, and a new leader appends in the same step.
     let may_be_ahead = cx.real_disks || state.role == Role::Leader;
-    let agrees = difference.is_eq() || difference.is_gt() && may_be_ahead;
-    (!agrees && cx.coverage.shows_logs()).then_some(Mismatch::Writes(index, term))
+    let agrees = difference.is_eq() || (difference.is_gt() && may_be_ahead);
+    if agrees || !cx.coverage.shows_logs() {
+        return None;
+    }
+    Some(Mismatch::Writes(index, term))
 }
 
+/// Compares an event with the state after its step: first the term, then the role and the vote,
+/// and finally the log and the commit index.
 fn find_mismatch(event: &Event, state: &State) -> Option<Mismatch> {
     let is_leader = state.role == Role::Leader;
     let mismatch = match *event {
@@ -190,7 +195,10 @@ fn find_mismatch(event: &Event, state: &State) -> Option<Mismatch> {
         | Event::AppendReject { term, .. }
             if term != state.term =>
         {
-            return (term > state.term).then_some(Mismatch::Term(term));
+            if term < state.term {
+                return None;
+            }
+            Mismatch::Term(term)
         }
 
         Event::Proposal { .. } | Event::ProposalAccepted { .. }
@@ -214,10 +222,10 @@ fn find_mismatch(event: &Event, state: &State) -> Option<Mismatch> {
         Event::AppendEntry { leader_commit, .. } if leader_commit > state.commit_index => {
             Mismatch::Commit(leader_commit)
         }
-        Event::AppendEntry { ref entries, .. } => {
-            let last = entries.last().filter(|entry| entry.0 > state.last_index)?;
-            Mismatch::Log(last.0)
-        }
+        Event::AppendEntry { ref entries, .. } => match entries.last() {
+            Some(&EntryId(index, ..)) if index > state.last_index => Mismatch::Log(index),
+            _ => return None,
+        },
         Event::AppendConfirm { match_index, .. } if match_index > state.last_index => {
             Mismatch::Log(match_index)
         }
@@ -276,9 +284,8 @@ impl Rule for MatchesState {
         // The rules that depend on a state report a missing one.
         let (Some(server), Some(state)) = (cx.judged(record), &record.state) else { return };
         let mut mismatch = find_mismatch(&record.event, state);
-        if let (None, Event::VoteRequest { .. } | Event::VoteConfirm { .. }) =
-            (mismatch, &record.event)
-        {
+        let is_vote = matches!(record.event, Event::VoteRequest { .. } | Event::VoteConfirm { .. });
+        if mismatch.is_none() && is_vote {
             mismatch = find_log_mismatch(cx, server, state);
         }
         let Some(mismatch) = mismatch else { return tally.met() };

@@ -34,15 +34,19 @@ impl TimesOutFirst {
     fn judge_proposal(&mut self, cx: &Context, term: Term, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
-        let reason = self.unused_reasons.get_mut(server).take().filter(|it| it.inc == at.inc);
+
+        // Use up the last timeout or TimeoutNow. One from before a restart does not count.
+        let reason = self.unused_reasons.get_mut(server).take();
+        let has_reason = reason.is_some_and(|reason| reason.inc == at.inc);
         let previous = self.last_proposals.get_mut(server).replace(at);
 
+        // A server that is a quorum by itself need not wait for a timeout.
         let alone = ServerSet::from_slice(&[server]);
         let mut periods = cx.members.used_in_step(server).iter();
         let is_only_voter = periods.any(|period| period.configuration.shortfall(&alone).is_none());
         // Without Recv events, only its cause shows that a TimeoutNow led to the candidacy.
         let is_successor = !cx.coverage.has(Action::Recv) && record.cause.is_some();
-        if reason.is_some() || is_only_voter || is_successor {
+        if has_reason || is_only_voter || is_successor {
             return tally.met();
         }
 
@@ -103,10 +107,13 @@ struct VotesForItself {
     candidacies: PerServer<Option<OwnVote>>,
 }
 
+/// A candidacy, and the candidate's vote for itself.
 struct OwnVote {
     term: Term,
     proposal: Stamp,
+    /// Whether the candidate is a voter, and therefore has to vote.
     is_required: bool,
+    /// Its VoteConfirm.
     cast: Option<Stamp>,
 }
 
@@ -124,7 +131,8 @@ fn check_own_vote(
         ));
     };
 
-    let first = vote.cast.replace(at)?;
+    let previous_vote = vote.cast.replace(at);
+    let first = previous_vote?;
     let failure = Failure::new(
         format!("{server} recorded its vote for itself twice in term {term}."),
         format!("{server} should have voted for itself once, when it became a candidate."),
@@ -153,6 +161,8 @@ impl Rule for VotesForItself {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
+
+        // A restart ends the candidacy.
         let candidacy = self.candidacies.get_mut(server);
         candidacy.take_if(|vote| vote.proposal.inc != at.inc);
 
@@ -231,6 +241,7 @@ impl Rule for OneOutcome {
                 return;
             }
             // Pre-votes are requested for the term after the current one.
+            // A candidate that has given up and asks for pre-votes may still win with late votes.
             Event::PreVoteRequest { term, .. } => {
                 let current = self.candidacies.get_mut(&(server, term.saturating_sub(1)));
                 if let Some((last @ Action::ProposalRejected, _)) = current {
@@ -245,7 +256,8 @@ impl Rule for OneOutcome {
         };
 
         let name = action.name();
-        let failure = match self.candidacies.insert((server, term), (action, record.at)) {
+        let previous_event = self.candidacies.insert((server, term), (action, record.at));
+        let failure = match previous_event {
             Some((last, _)) if may_follow(last, action) => return tally.met(),
             Some((last, at)) => {
                 let has_won = matches!(last, Action::ProposalAccepted | Action::CoordElected);

@@ -41,14 +41,24 @@ const SEND_WINDOW: u64 = 4096;
 struct Consistent {
     /// The recent messages of each server, indexed by sequence number modulo [`SEND_WINDOW`].
     sends: PerServer<Vec<Option<Message>>>,
-    /// Each server's last answer to a vote request, with the candidate and the term.
-    votes: PerServer<Option<(Stamp, Action, Server, Term)>>,
+    /// Each server's last answer to a vote request.
+    votes: PerServer<Option<VoteAnswer>>,
     writes: PerServer<Writes>,
     /// The entries that leaders have sent, by the leader's term and the index, if the trace does
     /// not show the logs. This map is never iterated.
     sent_entries: FxHashMap<(Term, Index), Slot>,
 }
 
+/// A VoteConfirm or VoteReject record.
+#[derive(Clone, Copy)]
+struct VoteAnswer {
+    at: Stamp,
+    action: Action,
+    candidate: Server,
+    term: Term,
+}
+
+/// A message, as its Send or its Recv describes it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Message {
     sent: Stamp,
@@ -97,17 +107,20 @@ fn window_index(at: Stamp) -> usize {
 
 /// Checks that entries are numbered consecutively from `first`.
 fn check_indexes(record: &Record, first: Index, entries: &[EntryId]) -> Option<Failure> {
-    let expected_indexes = (0..).map(|offset| first.saturating_add(offset));
-    let (EntryId(actual, ..), expected) =
-        entries.iter().zip(expected_indexes).find(|(entry, expected)| entry.0 != *expected)?;
-    Some(Failure::new(
-        format!(
-            "{} recorded {} with an entry {actual} where entry {expected} belongs.",
-            record.at.node,
-            record.event.action().name()
-        ),
-        format!("The entries should have consecutive indexes, starting at {first}."),
-    ))
+    for (offset, &EntryId(actual, ..)) in (0..).zip(entries) {
+        let expected = first.saturating_add(offset);
+        if actual != expected {
+            return Some(Failure::new(
+                format!(
+                    "{} recorded {} with an entry {actual} where entry {expected} belongs.",
+                    record.at.node,
+                    record.event.action().name()
+                ),
+                format!("The entries should have consecutive indexes, starting at {first}."),
+            ));
+        }
+    }
+    None
 }
 
 impl Consistent {
@@ -120,6 +133,15 @@ impl Consistent {
         sends[index] = Some(message);
     }
 
+    /// Notes how far a server's log reached before or after a write of entries.
+    fn note_entries_written(&mut self, cx: &Context, server: Server, from: Index, count: usize) {
+        let replaced = cx.replica(server).and_then(|replica| replica.replaced.as_ref());
+        let replaced_count = replaced.map_or(0, |replaced| replaced.slots.len());
+        let last = from.saturating_add(count.max(replaced_count) as Index).saturating_sub(1);
+        let highest = &mut self.writes.get_mut(server).highest_index;
+        *highest = Some(last.max(highest.unwrap_or(0)));
+    }
+
     /// Checks a message as it arrived against the record of its sender.
     fn check_arrival(&self, from: Server, arrived: Message) -> Option<Failure> {
         let Message { sent: cause, kind, to, term } = arrived;
@@ -130,6 +152,7 @@ impl Consistent {
             ));
         }
 
+        // Compare the message with its Send, unless a later one has taken its place in the window.
         let sent = self.sends.get(from)?.get(window_index(cause)).copied().flatten()?;
         if sent.sent != cause || sent == arrived {
             return None;
@@ -150,27 +173,22 @@ impl Consistent {
     }
 
     /// Checks that an answer does not follow the opposite one without a new request.
-    fn check_vote(
-        &mut self,
-        cx: &Context,
-        voter: Server,
-        (candidate, term): (Server, Term),
-        record: &Record,
-    ) -> Option<Failure> {
-        let (at, action) = (record.at, record.event.action());
-        let previous = self.votes.get_mut(voter).replace((at, action, candidate, term));
-        let (first, first_action, first_candidate, first_term) = previous?;
+    fn check_vote(&mut self, cx: &Context, voter: Server, answer: VoteAnswer) -> Option<Failure> {
+        let previous = self.votes.get_mut(voter).replace(answer);
+        let previous = previous?;
 
-        let is_same_request =
-            (first_candidate, first_term) == (candidate, term) && !cx.has_arrival_since(first);
-        if !is_same_request || first_action == action {
+        let VoteAnswer { candidate, term, .. } = answer;
+        let is_same_request = previous.candidate == candidate
+            && previous.term == term
+            && !cx.has_arrival_since(previous.at);
+        if !is_same_request || previous.action == answer.action {
             return None;
         }
         let failure = Failure::new(
             format!("{voter} both granted and refused one request of {candidate} in term {term}."),
             format!("{voter} should have recorded either VoteConfirm or VoteReject."),
         );
-        Some(failure.shown_by(first, "the first answer"))
+        Some(failure.shown_by(previous.at, "the first answer"))
     }
 
     /// Checks a committed entry against the server's log, or else against what the leader sent.
@@ -178,7 +196,8 @@ impl Consistent {
         &self,
         cx: &Context,
         server: Server,
-        (term, index): (Term, Index),
+        term: Term,
+        index: Index,
         committed: Slot,
     ) -> Option<Failure> {
         let (known, place) = if cx.coverage.shows_logs() {
@@ -217,14 +236,16 @@ impl Rule for Consistent {
                 let Some(sent) = record.cause else { return };
                 self.check_arrival(from, Message { sent, kind, to: server, term })
             }
-            Event::VoteConfirm { candidate_server_id, term, .. }
-            | Event::VoteReject { candidate_server_id, term, .. } => {
-                self.check_vote(cx, server, (candidate_server_id, term), record)
+            Event::VoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::VoteReject { candidate_server_id: candidate, term, .. } => {
+                let action = record.event.action();
+                self.check_vote(cx, server, VoteAnswer { at: record.at, action, candidate, term })
             }
             Event::AppendEntry { term, prev_index, ref entries, .. } => {
                 if !cx.coverage.shows_logs() {
-                    let slots = entries.iter().map(|entry| ((term, entry.0), Slot::from(entry)));
-                    self.sent_entries.extend(slots);
+                    for entry @ EntryId(index, ..) in entries {
+                        self.sent_entries.insert((term, *index), Slot::from(entry));
+                    }
                 }
                 check_indexes(record, prev_index.saturating_add(1), entries)
             }
@@ -233,11 +254,7 @@ impl Rule for Consistent {
                 return;
             }
             Event::LogWrite { from, ref entries, .. } => {
-                let replaced = cx.replica(server).and_then(|replica| replica.replaced.as_ref());
-                let count = entries.len().max(replaced.map_or(0, |replaced| replaced.slots.len()));
-                let last = from.saturating_add(count as Index).saturating_sub(1);
-                let highest = &mut self.writes.get_mut(server).highest_index;
-                *highest = Some(last).max(*highest);
+                self.note_entries_written(cx, server, from, entries.len());
                 check_indexes(record, from.max(1), entries)
             }
             Event::Restored { ref entries, .. } => {
@@ -249,7 +266,7 @@ impl Rule for Consistent {
             }
             Event::CoordCommit { term, index, entry_term, operation }
             | Event::ServerCommit { term, index, entry_term, operation } => {
-                self.check_commit(cx, server, (term, index), Slot { term: entry_term, operation })
+                self.check_commit(cx, server, term, index, Slot { term: entry_term, operation })
             }
             _ => return,
         };

@@ -1,17 +1,24 @@
 //! Each answer belongs to an AppendEntry (DS4), and a commit needs the answers of a quorum (DS6).
 
-use crate::context::{Context, PerServer};
-use crate::quorum::ServerSet;
+use crate::context::{Commit, Context, PerServer};
+use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::{join_and, pluralize};
+use crate::wording::{in_parentheses, pluralize};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp, Term};
 
-/// The records at which one server first mentioned higher and higher log indexes.
+/// How far a server has got in sending entries to one follower, or in confirming them.
+///
+/// Another node knows only those of the server's records that happened before its own. So the
+/// highest index is not enough: each increase is stored with the record that shows it.
 #[derive(Default)]
-struct Progress(VecDeque<Mark>);
+struct Progress {
+    /// In ascending order, of both index and position.
+    marks: VecDeque<Mark>,
+}
 
+/// The first record in which a server reached a log index.
 #[derive(Clone, Copy)]
 struct Mark {
     index: Index,
@@ -21,19 +28,20 @@ struct Mark {
 }
 
 impl Progress {
+    /// Adds a mark for the current record, if it reaches a higher index than all before it.
     fn advance(&mut self, cx: &Context, index: Index, at: Stamp) {
-        if self.0.back().is_none_or(|last| last.index < index) {
-            self.0.push_back(Mark { index, at, position: cx.now.position });
+        if self.marks.back().is_none_or(|last| last.index < index) {
+            self.marks.push_back(Mark { index, at, position: cx.now.position });
         }
     }
 
     /// Returns the highest mark among the server's first `seen` records, and forgets the lower
     /// ones. `seen` must never decrease.
     fn highest_known(&mut self, seen: u64) -> Option<Mark> {
-        while self.0.get(1).is_some_and(|next| next.position <= seen) {
-            self.0.pop_front();
+        while self.marks.get(1).is_some_and(|next| next.position <= seen) {
+            self.marks.pop_front();
         }
-        self.0.front().copied().filter(|mark| mark.position <= seen)
+        self.marks.front().copied().filter(|mark| mark.position <= seen)
     }
 }
 
@@ -77,6 +85,7 @@ struct Follower {
     last_answer: Option<Answer>,
 }
 
+/// An AppendConfirm or AppendReject record.
 #[derive(Clone, Copy)]
 struct Answer {
     action: Action,
@@ -89,7 +98,8 @@ impl Follower {
     fn check_request(
         &mut self,
         cx: &Context,
-        (term, leader): (Term, Server),
+        leader: Server,
+        term: Term,
         confirmed: Index,
         Answer { action, at, .. }: Answer,
     ) -> Option<Failure> {
@@ -132,12 +142,16 @@ impl Follower {
             return None;
         }
 
+        // No recorded delivery is left. Decide whether the previous answer was to the same one.
         let Answer { action, at, cause } = answer;
         let previous = previous?;
         let is_next = previous.at.inc == at.inc && previous.at.seq + 1 == at.seq;
         let is_same_delivery = match cause {
-            // The network may repeat a message, but the answer cannot change without a reason.
+            // The network may repeat a message, so two answers with one cause are suspect only if
+            // they are adjacent and contradict each other.
             Some(_) => is_next && cause == previous.cause && action != previous.action,
+            // Without a cause, a second delivery must show as a Recv or, if the trace has none, as
+            // some other arrival.
             None => !cx.has_arrival_since(previous.at) || cx.coverage.has(Action::Recv),
         };
         if !is_same_delivery {
@@ -182,7 +196,7 @@ impl Rule for AnswersRequests {
         let mut failure = follower.check_delivery(cx, answer);
         // A scripted server might not record what it sends.
         if failure.is_none() && cx.is_judged(leader) {
-            failure = follower.check_request(cx, (term, leader), confirmed, answer);
+            failure = follower.check_request(cx, leader, term, confirmed, answer);
         }
 
         let Some(failure) = failure else { return tally.met() };
@@ -234,59 +248,54 @@ struct Replication {
 }
 
 impl Replication {
-    /// Returns each server's highest confirmation that happened before the record `at`.
-    fn known_at(&mut self, cx: &Context, at: Stamp) -> impl Iterator<Item = (Server, Mark)> {
-        let confirmations = self.confirmations.iter_mut().zip((0..=u8::MAX).map(Server));
-        confirmations.filter(|(progress, _)| !progress.0.is_empty()).filter_map(
-            move |(progress, server)| {
-                Some((server, progress.highest_known(cx.order.seen(at, server.into()))?))
-            },
-        )
+    /// Returns a follower's highest confirmation that happened before the record `at`.
+    fn last_confirmation(&mut self, cx: &Context, follower: Server, at: Stamp) -> Option<Mark> {
+        let progress = self.confirmations.get_mut(follower);
+        if progress.marks.is_empty() {
+            return None;
+        }
+        progress.highest_known(cx.order.seen(at, follower.into()))
     }
 
-    fn check_commit(&mut self, cx: &Context, server: Server, record: &Record) -> Option<Failure> {
-        let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
-        // An entry of an earlier term is committed together with one of the current term.
-        let is_old = entry_term != term;
-        let needed =
-            if is_old { self.first_own_index.map(|own| own.max(index)) } else { Some(index) };
-        let covers = |mark: &Mark| needed.is_some_and(|needed| mark.index >= needed);
+    /// Returns the index that a quorum must confirm before this commit. An entry of an earlier term
+    /// is committed only together with one of the leader's own term (§5.4.2), so if the leader has
+    /// sent none, no index is enough.
+    fn index_to_confirm(&self, commit: &Commit) -> Option<Index> {
+        if commit.entry_term == commit.term {
+            return Some(commit.index);
+        }
+        Some(commit.index.max(self.first_own_index?))
+    }
 
+    /// Checks that a quorum had confirmed an entry before the leader committed it.
+    fn check_commit(&mut self, cx: &Context, commit: &Commit, record: &Record) -> Option<Failure> {
         let mut confirmed = ServerSet::default();
-        if record.state.is_none_or(|state| state.last_term == term) {
-            confirmed.insert(server);
-        }
-        for (follower, _) in self.known_at(cx, record.at).filter(|(_, mark)| covers(mark)) {
-            confirmed.insert(follower);
-        }
-        // A scripted server records no confirmations, and L3 counts its replies.
-        for scripted in cx.all_servers.iter().filter(|other| !cx.is_judged(**other)) {
-            confirmed.insert(*scripted);
-        }
-        let shortfall = cx.members.commit_shortfall(server, index, &confirmed)?;
 
-        let names = confirmed.servers().filter(|other| shortfall.counts(*other));
-        let names: Vec<String> = names.map(|other| other.to_string()).collect();
-        let list =
-            if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
-        let count = shortfall.format_count("server", "servers");
-        let required = shortfall.required;
-        let quorum = pluralize(required.into(), "server");
-        let (entry, subject) = if is_old {
-            let entry = format!("entry {index} from the earlier term {entry_term}");
-            (entry, format!("a later entry from its current term {term}"))
-        } else {
-            (format!("entry {index} in term {term}"), "it".to_owned())
-        };
+        // Count the leader, if its log ends with an entry of its own term.
+        if record.state.is_none_or(|state| state.last_term == commit.term) {
+            confirmed.insert(commit.server);
+        }
 
-        let failure = Failure::new(
-            format!(
-                "{server} committed {entry} when {count} had confirmed {subject}{list}; a quorum \
-                 is {required}."
-            ),
-            format!("{server} should have waited until {quorum} had confirmed {subject}."),
-        );
-        Some(failure.shown_by_all(self.witnesses(cx, record.at, needed)))
+        // Count the followers whose confirmations had reached the leader.
+        let needed = self.index_to_confirm(commit);
+        for follower in self.confirmations.servers() {
+            if let Some(mark) = self.last_confirmation(cx, follower, commit.at)
+                && needed.is_some_and(|needed| mark.index >= needed)
+            {
+                confirmed.insert(follower);
+            }
+        }
+
+        // Count every scripted server, since it records no confirmations. L3 counts its replies.
+        for &server in &cx.all_servers {
+            if !cx.is_judged(server) {
+                confirmed.insert(server);
+            }
+        }
+
+        let shortfall = cx.members.commit_shortfall(commit.server, commit.index, &confirmed)?;
+        let failure = unconfirmed_commit(commit, &confirmed, &shortfall);
+        Some(failure.shown_by_all(self.witnesses(cx, commit.at, needed)))
     }
 
     /// Returns each server's last answers before the record `at`. `needed` is the index that they
@@ -297,21 +306,26 @@ impl Replication {
         at: Stamp,
         needed: Option<Index>,
     ) -> Vec<(Stamp, String)> {
-        let marks: Vec<(Server, Mark)> = self.known_at(cx, at).collect();
         let mut witnesses = Vec::new();
-        for (_, Mark { index, at, .. }) in &marks {
+
+        // Show each server's highest confirmation.
+        let mut confirmations = Vec::new();
+        for follower in self.confirmations.servers() {
+            let Some(mark) = self.last_confirmation(cx, follower, at) else { continue };
             let gap = match needed {
-                Some(needed) if needed > *index => format!(", but entry {needed} is needed"),
+                Some(needed) if needed > mark.index => format!(", but entry {needed} is needed"),
                 Some(_) => String::new(),
                 None => ", all of earlier terms".to_owned(),
             };
-            witnesses.push((*at, format!("confirms entries up to {index}{gap}")));
+            witnesses.push((mark.at, format!("confirms entries up to {}{gap}", mark.index)));
+            confirmations.push(mark.at);
         }
 
+        // Show its last rejection as well, unless that confirmation came later.
         for rejection in self.rejections.iter().flatten() {
-            let is_outdated = marks
-                .iter()
-                .any(|(_, mark)| mark.at.node == rejection.node && mark.at > *rejection);
+            let is_outdated = confirmations.iter().any(|confirmation| {
+                confirmation.node == rejection.node && confirmation > rejection
+            });
             if !is_outdated && cx.order.happens_before(*rejection, at) {
                 witnesses.push((*rejection, "a rejection, which does not count".to_owned()));
             }
@@ -320,33 +334,67 @@ impl Replication {
     }
 }
 
+/// Describes a commit for which the `confirmed` servers were too few.
+fn unconfirmed_commit(commit: &Commit, confirmed: &ServerSet, shortfall: &Shortfall) -> Failure {
+    let Commit { server, term, index, entry_term, .. } = *commit;
+    let (entry, subject) = if entry_term == term {
+        (format!("entry {index} in term {term}"), "it".to_owned())
+    } else {
+        let entry = format!("entry {index} from the earlier term {entry_term}");
+        (entry, format!("a later entry from its current term {term}"))
+    };
+
+    let voters = confirmed.servers().filter(|other| shortfall.counts(*other));
+    let names: Vec<String> = voters.map(|voter| voter.to_string()).collect();
+    let list = in_parentheses(&names);
+    let count = shortfall.format_count("server", "servers");
+    let required = shortfall.required;
+    let quorum = pluralize(required.into(), "server");
+
+    Failure::new(
+        format!(
+            "{server} committed {entry} when {count} had confirmed {subject}{list}; a quorum is \
+             {required}."
+        ),
+        format!("{server} should have waited until {quorum} had confirmed {subject}."),
+    )
+}
+
 impl Rule for CommitsConfirmed {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
-        let (term, confirmed) = match record.event {
+        let at = record.at;
+
+        match record.event {
             Event::AppendEntry { term, ref entries, .. } => {
-                if let Some(EntryId(index, ..)) = entries.iter().find(|entry| entry.1 == term) {
-                    let first = &mut self.terms.get_or_default(term).first_own_index;
-                    *first = Some(first.unwrap_or(Index::MAX).min(*index));
+                let own_entry =
+                    entries.iter().find(|EntryId(_, entry_term, _)| *entry_term == term);
+                if let Some(&EntryId(index, ..)) = own_entry {
+                    let lowest = &mut self.terms.get_or_default(term).first_own_index;
+                    *lowest = Some(index.min(lowest.unwrap_or(index)));
                 }
-                return;
             }
-            Event::CoordCommit { term, .. } if cx.is_judged(server) => {
-                let failure = self.terms.get_or_default(term).check_commit(cx, server, record);
-                let Some(failure) = failure else { return tally.met() };
-                let failure = failure.shown_by(record.at, "committed");
-                return tally.fail_unless_missing(cx.missing(), "an AppendConfirm", failure);
+            // A snapshot counts for the term of its last entry, because a leader counts replicas
+            // only for entries of its own term.
+            Event::AppendConfirm { term, match_index: index, .. }
+            | Event::SnapshotInstalled { term, index, .. } => {
+                self.terms
+                    .get_or_default(term)
+                    .confirmations
+                    .get_mut(server)
+                    .advance(cx, index, at);
             }
             Event::AppendReject { term, .. } => {
-                *self.terms.get_or_default(term).rejections.get_mut(server) = Some(record.at);
-                return;
+                *self.terms.get_or_default(term).rejections.get_mut(server) = Some(at);
             }
-            Event::AppendConfirm { term, match_index, .. } => (term, match_index),
-            // A leader counts replicas only for entries of its own term.
-            Event::SnapshotInstalled { term, index, .. } => (term, index),
-            _ => return,
-        };
-        let confirmations = &mut self.terms.get_or_default(term).confirmations;
-        confirmations.get_mut(server).advance(cx, confirmed, record.at);
+            Event::CoordCommit { term, index, entry_term, operation } if cx.is_judged(server) => {
+                let commit = Commit { at, server, term, index, entry_term, operation };
+                let failure = self.terms.get_or_default(term).check_commit(cx, &commit, record);
+                let Some(failure) = failure else { return tally.met() };
+                let failure = failure.shown_by(at, "committed");
+                tally.fail_unless_missing(cx.missing(), "an AppendConfirm", failure);
+            }
+            _ => {}
+        }
     }
 }

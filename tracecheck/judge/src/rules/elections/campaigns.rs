@@ -58,15 +58,20 @@ impl ValidCampaigns {
         term: Term,
         at: Stamp,
     ) -> Option<Failure> {
+        // Count the candidate, and every scripted server, which does not record its pre-votes.
+        let mut granted: ServerSet =
+            cx.all_servers.iter().copied().filter(|other| !cx.is_judged(*other)).collect();
+        granted.insert(server);
+
+        // Count the pre-votes that had reached the candidate.
         let pre_votes = self.pre_votes.get(&(term, server)).into_iter().flatten();
-        let received = pre_votes.filter(|(_, granted)| cx.order.happens_before(*granted, at));
-        // A scripted server does not record its pre-votes.
-        let scripted = cx.all_servers.iter().copied().filter(|other| !cx.is_judged(*other));
-        let granted: ServerSet =
-            received.clone().map(|(voter, _)| *voter).chain(scripted).chain([server]).collect();
+        let received = pre_votes.filter(|(_, pre_vote)| cx.order.happens_before(*pre_vote, at));
+        for (voter, _) in received.clone() {
+            granted.insert(*voter);
+        }
         let shortfall = cx.members.used_in_step(server)[0].configuration.shortfall(&granted)?;
 
-        let failure = Failure::new(
+        let mut failure = Failure::new(
             format!(
                 "{server} became a candidate in term {term} with {}, but needed {}.",
                 shortfall.format_count("pre-vote", "pre-votes"),
@@ -76,9 +81,12 @@ impl ValidCampaigns {
                 "{server} should have waited until a quorum had granted pre-votes for that term."
             ),
         );
-        Some(failure.shown_by_all(received.map(|(voter, at)| {
-            (*at, if shortfall.counts(*voter) { "a pre-vote" } else { "not one of these voters" })
-        })))
+        for &(voter, pre_vote) in received {
+            let note =
+                if shortfall.counts(voter) { "a pre-vote" } else { "not one of these voters" };
+            failure = failure.shown_by(pre_vote, note);
+        }
+        Some(failure)
     }
 }
 
@@ -98,12 +106,13 @@ impl Rule for ValidCampaigns {
         };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 
-        let failure = check_voter(cx, server, term, state.commit_index).or_else(|| {
-            let Trigger::Message { kind: Kind::PreVoteReply, .. } = cx.step(server).trigger else {
-                return None;
-            };
-            self.check_pre_votes(cx, server, term, record.at)
-        });
+        // Check the pre-votes only if one of them started the election: they are optional.
+        let mut failure = check_voter(cx, server, term, state.commit_index);
+        if failure.is_none()
+            && let Trigger::Message { kind: Kind::PreVoteReply, .. } = cx.step(server).trigger
+        {
+            failure = self.check_pre_votes(cx, server, term, record.at);
+        }
         let Some(failure) = failure else { return tally.met() };
         let failure = failure.shown_by(record.at, "becomes a candidate");
         tally.fail_unless_missing(cx.missing(), "a pre-vote or a configuration", failure);

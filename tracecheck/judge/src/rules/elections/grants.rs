@@ -154,15 +154,15 @@ impl RefusedVote<'_> {
         )
     }
 
-    fn missing_reason_failure(&self) -> Failure {
-        let before = self
-            .cx
-            .step(self.voter)
-            .before
-            .map(|(state, _)| state)
-            .filter(|state| state.term < self.term);
+    /// Returns the vote that the voter had before this step, if it was then in an earlier term.
+    fn vote_in_earlier_term(&self) -> Option<Server> {
+        let (before, _) = self.cx.step(self.voter).before?;
+        if before.term < self.term { before.voted_for } else { None }
+    }
 
-        let earlier_vote = self.voter_state.voted_for.or(before.and_then(|state| state.voted_for));
+    /// Describes a refusal for which the kit found no reason.
+    fn missing_reason_failure(&self) -> Failure {
+        let earlier_vote = self.voter_state.voted_for.or(self.vote_in_earlier_term());
         let vote = match earlier_vote.filter(|to| *to != self.candidate) {
             Some(to) => {
                 format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
@@ -176,7 +176,8 @@ impl RefusedVote<'_> {
         ))
     }
 
-    /// Whether any of the reasons is valid for the refusal at `at`.
+    /// Whether any of the reasons is valid for the refusal at `at`. Each check returns `None` if
+    /// its reason is valid, and a log that the trace does not show may have been behind.
     fn has_any_reason(&self, at: Stamp) -> bool {
         let request = self.cx.answered_request(self.voter, self.term, self.candidate);
         let log = request.and_then(|request| Some((request.state?, request.at)));
@@ -187,6 +188,7 @@ impl RefusedVote<'_> {
             || self.check_not_voter("to vote", at).is_none()
     }
 
+    /// Checks that the voter's term is higher than the request's.
     fn check_higher_term(&self) -> Option<Failure> {
         let own_term = self.voter_state.term;
         if own_term > self.term {
@@ -197,6 +199,7 @@ impl RefusedVote<'_> {
         )))
     }
 
+    /// Checks that the voter has voted for another candidate in the request's term.
     fn check_other_vote(&self) -> Option<Failure> {
         let mut votes = self.cx.voted_for(self.term, self.voter);
         // A vote from an earlier incarnation may appear only in the restored state.
@@ -208,10 +211,7 @@ impl RefusedVote<'_> {
         }
 
         let own_vote = self.cx.voted_for(self.term, self.voter).next();
-        let before = self.cx.step(self.voter).before.map(|(state, _)| state);
-        let stale_vote =
-            before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
-        let detail = match (own_vote, stale_vote) {
+        let detail = match (own_vote, self.vote_in_earlier_term()) {
             (Some(_), _) => format!("it had voted for {}, the same candidate", self.candidate),
             (None, Some(to)) => {
                 format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
@@ -225,6 +225,7 @@ impl RefusedVote<'_> {
         Some(failure.shown_by_all(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
     }
 
+    /// Checks that the candidate's log was less up to date than the voter's.
     fn check_log_behind(&self, (candidate_state, requested_at): (State, Stamp)) -> Option<Failure> {
         if !has_recent_enough_log(&candidate_state, &self.voter_state) {
             return None;
@@ -244,6 +245,7 @@ impl RefusedVote<'_> {
         ))
     }
 
+    /// Checks that the voter is the leader, or has heard from its leader since its last timeout.
     fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
 
@@ -273,7 +275,8 @@ impl RefusedVote<'_> {
         )
     }
 
-    /// `action` is what the server refused to do, and `at` is the refusal.
+    /// Checks that the server is a voter neither in its own configuration nor in the candidate's.
+    /// `action` is what it refused to do, and `at` is the refusal.
     fn check_not_voter(&self, action: &str, at: Stamp) -> Option<Failure> {
         let RefusedVote { cx, voter, candidate, term, .. } = *self;
         if cx.members.is_voter(voter, voter) {

@@ -1,4 +1,4 @@
-//! Rules about elections (E1 to E10): terms, votes, wins and stale messages.
+//! Rules about elections (E1 to E11): terms, votes, wins and stale messages.
 
 pub(super) mod campaigns;
 pub(super) mod grants;

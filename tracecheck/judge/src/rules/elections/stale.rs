@@ -50,8 +50,8 @@ impl IgnoresStaleMessages {
             Event::Send { kind: Kind::VoteReply, to, term, .. } => {
                 let requests = self.requests.get_mut(&(voter, record.at.inc, to));
                 let requested_term = requests.and_then(VecDeque::pop_front);
-                if let Some(requested_term) =
-                    requested_term.filter(|requested_term| *requested_term > term)
+                if let Some(requested_term) = requested_term
+                    && requested_term > term
                 {
                     self.answers.insert(record.at, requested_term);
                 }
@@ -75,8 +75,14 @@ impl Rule for IgnoresStaleMessages {
             return;
         }
 
-        let request_term = record.cause.and_then(|cause| self.answers.get(&cause));
-        let term = request_term.filter(|_| *kind == Kind::VoteReply).unwrap_or(term);
+        // A vote reply is as recent as the request that it answers, whatever term it carries.
+        let mut term = *term;
+        if *kind == Kind::VoteReply
+            && let Some(cause) = record.cause
+            && let Some(request_term) = self.answers.get(&cause)
+        {
+            term = *request_term;
+        }
 
         let step = cx.step(server);
         let (Some((before, at)), Some(after)) = (step.before, record.state) else {
@@ -85,18 +91,13 @@ impl Rule for IgnoresStaleMessages {
                 Some(_) => format!("no record before {} shows the state of {server}", record.at),
             });
         };
-        if *term >= before.term {
+        if term >= before.term {
             return;
         }
 
+        // The message is stale, so the step must not have changed the state or reset a timer. The
+        // heartbeat timer is exempt: a leader may send its next heartbeats early for any reason.
         let mut changes = describe_changes(&step, &before, &after);
-        // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time;
-        // it loses no data.
-        let role = if after.role == Role::Leader { after.role } else { before.role };
-        let normalized_state = State { leader_id: before.leader_id, role, ..after };
-        let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
-
-        // A leader may send its next heartbeats early for any reason.
         let timers = armed.iter().filter(|timer| **timer != Timer::Heartbeat);
         let timers: Vec<String> = timers.map(|timer| timer_name(*timer).to_owned()).collect();
         if !timers.is_empty() {
@@ -123,13 +124,15 @@ impl Rule for IgnoresStaleMessages {
         };
 
         let failure = Failure::new(message, expected)
-            .with_data_loss(loses_data)
+            .with_data_loss(can_lose_data(&step, &before, &after))
             .shown_by(at, format!("{server} is in term {}", before.term))
             .shown_by(record.at, format!("a message with term {term}"));
 
         // Only the sender's records show which request a vote reply answers.
-        let sender_gap = || cx.describe_missing_from(*from).filter(|_| *kind == Kind::VoteReply);
-        let missing = cx.describe_missing_from(server).or_else(sender_gap);
+        let mut missing = cx.describe_missing_from(server);
+        if *kind == Kind::VoteReply {
+            missing = missing.or(cx.describe_missing_from(*from));
+        }
         tally.fail_unless_missing(
             missing,
             format_args!("the reason for the change at {server}"),
@@ -162,56 +165,57 @@ fn check_rejected(server: Server, record: &Record, tally: &mut Tally) {
     tally.fail(failure.shown_by(record.at, format!("accepts a request of term {term}")));
 }
 
+/// Whether a step's changes can lose data. Following the wrong leader or changing to any role other
+/// than leader only wastes time, so those changes are undone before the comparison.
+fn can_lose_data(step: &Step, before: &State, after: &State) -> bool {
+    let role = if after.role == Role::Leader { after.role } else { before.role };
+    let after = State { leader_id: before.leader_id, role, ..*after };
+    !describe_changes(step, before, &after).is_empty()
+}
+
 /// Lists what a step changed in the state, as clauses without a subject.
 fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     let mut changes = Vec::new();
-    let mut add_change = |changed: bool, text: &dyn Fn() -> String| {
-        if changed {
-            changes.push(text());
-        }
-    };
-
-    add_change(before.term != after.term, &|| format!("changed its term to {}", after.term));
-    add_change(before.role != after.role, &|| {
-        format!("changed its role from {} to {}", role_name(before.role), role_name(after.role))
-    });
-    add_change(before.voted_for != after.voted_for, &|| {
-        format!(
-            "changed its vote from {} to {}",
-            server_or_none(before.voted_for),
-            server_or_none(after.voted_for)
-        )
-    });
+    if before.term != after.term {
+        changes.push(format!("changed its term to {}", after.term));
+    }
+    if before.role != after.role {
+        let (from, to) = (role_name(before.role), role_name(after.role));
+        changes.push(format!("changed its role from {from} to {to}"));
+    }
+    if before.voted_for != after.voted_for {
+        let (from, to) = (server_or_none(before.voted_for), server_or_none(after.voted_for));
+        changes.push(format!("changed its vote from {from} to {to}"));
+    }
 
     // A new role or term implies a new leader, so that change is not listed separately.
-    let is_same_role = (before.term, before.role) == (after.term, after.role);
-    add_change(before.leader_id != after.leader_id && is_same_role, &|| {
-        format!(
-            "changed its leader from {} to {}",
-            server_or_none(before.leader_id),
-            server_or_none(after.leader_id)
-        )
-    });
+    if before.leader_id != after.leader_id && before.term == after.term && before.role == after.role
+    {
+        let (from, to) = (server_or_none(before.leader_id), server_or_none(after.leader_id));
+        changes.push(format!("changed its leader from {from} to {to}"));
+    }
 
     // A leader may advance its commit index when its own write completes, but no record shows its
     // state at that point.
-    let own_write =
+    let is_own_write =
         step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
-    add_change(before.commit_index != after.commit_index && !own_write, &|| {
-        format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
-    });
+    if before.commit_index != after.commit_index && !is_own_write {
+        let (from, to) = (before.commit_index, after.commit_index);
+        changes.push(format!("moved its commit index from {from} to {to}"));
+    }
 
     // A leader may append its own entries at any time, for example the second step of a membership
     // change.
-    let own_entry = [before.role, after.role] == [Role::Leader; 2]
+    let is_own_entry = before.role == Role::Leader
+        && after.role == Role::Leader
         && after.last_term == before.term
         && after.last_index > before.last_index;
-    add_change(
-        (before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry,
-        &|| {
-            format!("changed its last log index from {} to {}", before.last_index, after.last_index)
-        },
-    );
+    let has_log_changed =
+        before.last_index != after.last_index || before.last_term != after.last_term;
+    if has_log_changed && !is_own_entry {
+        let (from, to) = (before.last_index, after.last_index);
+        changes.push(format!("changed its last log index from {from} to {to}"));
+    }
 
     changes
 }

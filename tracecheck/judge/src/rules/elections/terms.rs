@@ -29,7 +29,7 @@ struct MonotonicTerms {
     servers: PerServer<ServerTerms>,
 }
 
-/// The terms of one server.
+/// The terms of one server, each with the first record that shows it.
 #[derive(Default)]
 struct ServerTerms {
     /// The last term seen in the current incarnation.
@@ -54,6 +54,7 @@ impl Rule for MonotonicTerms {
         server_state.last.take_if(|(_, at)| at.inc != record.at.inc);
         server_state.proposed.take_if(|(_, at)| at.inc != record.at.inc);
 
+        // Within an incarnation, the term never decreases.
         if let Some(state) = record.state {
             if let Some((last, at)) = server_state.last.filter(|(last, _)| *last > state.term) {
                 let failure = Failure::new(
@@ -164,29 +165,33 @@ impl ServerTerms {
     ) {
         let step = cx.step(server);
 
-        let evidence = match (step.trigger, step.before, self.proposed) {
-            (_, _, Some((old, at))) if old >= term => {
-                Some((at, "had been a candidate in this or a later term"))
-            }
-            (_, Some((before, at)), _) if before.term >= term => {
-                Some((at, "was already in this or a later term"))
-            }
-            (Trigger::Message { kind, term: message_term, .. }, _, _)
-                if message_term >= term
-                    && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) =>
-            {
-                Some((record.at, "learned of this term from the message it was handling"))
-            }
-            _ => None,
+        // Look for a record that shows that the server already knew the term.
+        let (at, note) = if let Some((proposed_term, at)) = self.proposed
+            && proposed_term >= term
+        {
+            (at, "had been a candidate in this or a later term")
+        } else if let Some((before, at)) = step.before
+            && before.term >= term
+        {
+            (at, "was already in this or a later term")
+        } else if let Trigger::Message { kind, term: message_term, .. } = step.trigger
+            && message_term >= term
+            && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply)
+        {
+            (record.at, "learned of this term from the message it was handling")
+        } else {
+            return tally.met();
         };
-        let Some((at, note)) = evidence else { return tally.met() };
 
-        let failure = Failure::new(
+        let mut failure = Failure::new(
             format!("{server} became a candidate in term {term}, which was not a new term for it."),
             format!("{server} should have incremented the highest term it had seen."),
-        );
-        let proposal = (at != record.at).then_some((record.at, "becomes a candidate"));
-        tally.fail(failure.shown_by(at, note).shown_by_all(proposal));
+        )
+        .shown_by(at, note);
+        if at != record.at {
+            failure = failure.shown_by(record.at, "becomes a candidate");
+        }
+        tally.fail(failure);
     }
 }
 
@@ -221,6 +226,7 @@ struct AdoptsHigherTerms {
     ignored: PerServer<Option<IgnoredTerm>>,
 }
 
+/// A message whose higher term the receiving server did not adopt.
 #[derive(Clone, Copy)]
 struct IgnoredTerm {
     server: Server,
@@ -284,19 +290,25 @@ impl Rule for AdoptsHigherTerms {
 
         let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
+
+        // A refusal because of a live leader excuses the ignored request. Another recorder need not
+        // state the reason.
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
-            let is_excused = ignored
+            let is_answer = ignored
                 .is_some_and(|message| message.from == candidate_server_id && message.term == term);
             let is_unstated = reason.is_none() && !cx.coverage.is_kit;
-            if is_excused && (reason == Some(RejectReason::LiveLeader) || is_unstated) {
+            if is_answer && (reason == Some(RejectReason::LiveLeader) || is_unstated) {
                 *ignored = None;
                 tally.met();
             }
             return;
         }
 
-        // The step that handled the request has ended without a live-leader refusal.
-        if let Some(message) = ignored.take().filter(|message| message.at.inc == record.at.inc) {
+        // Any other record means that the request's step has ended without such a refusal.
+        let unexcused = ignored.take();
+        if let Some(message) = unexcused
+            && message.at.inc == record.at.inc
+        {
             tally.fail_unless_missing(
                 cx.describe_missing_from(server),
                 "a refusal",
@@ -330,9 +342,11 @@ impl Rule for AdoptsHigherTerms {
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
-        let mut unresolved =
-            self.ignored.iter().flatten().filter(|message| !cx.was_killed(message.at));
-        let Some(message) = unresolved.next().filter(|_| end == End::Complete) else { return };
+        if end != End::Complete {
+            return;
+        }
+        let unresolved = self.ignored.iter().flatten().find(|message| !cx.was_killed(message.at));
+        let Some(message) = unresolved else { return };
         if cx.lost_tails {
             tally.unknown(|| {
                 format!("{} may have lost its last records, possibly a VoteReject", message.server)

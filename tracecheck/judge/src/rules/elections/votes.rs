@@ -107,87 +107,100 @@ const VOTE_EVENTS: &[Action] = &[
 
 #[derive(Default)]
 struct OneVote {
-    /// The first vote of each server in each term.
-    votes: SortedMap<(Server, Term), (Server, Stamp, VoteEvidence)>,
-    /// Each server's last vote, cached because the same vote is seen many times.
-    last: PerServer<Option<(Term, Server)>>,
-    /// The last vote in each server's state, and the first record that shows it.
-    state_votes: PerServer<Option<(Term, Server, Stamp)>>,
+    /// The first binding vote of each server in each term.
+    first_votes: SortedMap<(Server, Term), BindingVote>,
+    /// Each server's last binding vote, cached because the same vote is seen many times.
+    last_votes: PerServer<Option<BindingVote>>,
+    /// The last vote in each server's state.
+    state_votes: PerServer<Option<StateVote>>,
 }
 
-/// How a vote became visible.
+/// A vote that the server can no longer take back: it is on disk or has been sent.
+#[derive(Clone, Copy)]
+struct BindingVote {
+    term: Term,
+    candidate: Server,
+    at: Stamp,
+    evidence: VoteEvidence,
+}
+
+/// How a vote became binding.
 #[derive(Clone, Copy)]
 enum VoteEvidence {
+    /// It was granted, in a trace that assumes that writes are durable immediately.
     Confirmed,
     OnDisk,
     Sent,
 }
 
-impl VoteEvidence {
-    fn note(self, name: &str, voter: Server, candidate: Server) -> String {
-        let to = candidate_name(voter, candidate);
-        match self {
-            VoteEvidence::Confirmed => format!("{name} vote, for {to}"),
-            VoteEvidence::OnDisk => format!("{name} vote, for {to}, on disk"),
-            VoteEvidence::Sent => format!("{name} vote, for {to}, is sent"),
-        }
-    }
+/// A server's votedFor, which may be only in memory.
+#[derive(Clone, Copy)]
+struct StateVote {
+    term: Term,
+    candidate: Server,
+    /// The first record that shows it.
+    since: Stamp,
 }
 
-/// Returns the vote that this record makes binding. A vote is binding once it is on disk or has
-/// been sent, or immediately if the trace assumes durable disks.
-fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvidence)> {
-    match record.event {
-        Event::VoteConfirm { candidate_server_id, term, .. } if !cx.real_disks => {
-            Some((candidate_server_id, term, VoteEvidence::Confirmed))
+impl BindingVote {
+    /// Returns the vote that this record makes binding.
+    fn in_record(cx: &Context, record: &Record) -> Option<BindingVote> {
+        let (candidate, term, evidence) = match record.event {
+            Event::VoteConfirm { candidate_server_id, term, .. } if !cx.real_disks => {
+                (candidate_server_id, term, VoteEvidence::Confirmed)
+            }
+            Event::Durable { term, voted_for, .. } if cx.real_disks => {
+                (voted_for?, term, VoteEvidence::OnDisk)
+            }
+            Event::ServerStart { .. } if cx.real_disks => {
+                let state = record.state?;
+                (state.voted_for?, state.term, VoteEvidence::OnDisk)
+            }
+            Event::Send { term, votes_for, .. } => (votes_for?, term, VoteEvidence::Sent),
+            _ => return None,
+        };
+        Some(BindingVote { term, candidate, at: record.at, evidence })
+    }
+
+    /// Returns the note for this vote's record. `ordinal` is "first" or "second".
+    fn note(&self, ordinal: &str, voter: Server) -> String {
+        let to = candidate_name(voter, self.candidate);
+        match self.evidence {
+            VoteEvidence::Confirmed => format!("{ordinal} vote, for {to}"),
+            VoteEvidence::OnDisk => format!("{ordinal} vote, for {to}, on disk"),
+            VoteEvidence::Sent => format!("{ordinal} vote, for {to}, is sent"),
         }
-        Event::Durable { term, voted_for, .. } if cx.real_disks => {
-            Some((voted_for?, term, VoteEvidence::OnDisk))
-        }
-        Event::ServerStart { .. } if cx.real_disks => {
-            let state = record.state?;
-            Some((state.voted_for?, state.term, VoteEvidence::OnDisk))
-        }
-        Event::Send { term, votes_for, .. } => Some((votes_for?, term, VoteEvidence::Sent)),
-        _ => None,
     }
 }
 
 impl OneVote {
-    /// Checks that the state contains a vote, for the rest of the term and incarnation.
-    fn check_vote_kept(
+    /// Checks that a server sets votedFor when it votes, and does not clear it for the rest of the
+    /// term and incarnation.
+    fn check_voted_for(
         &mut self,
         cx: &Context,
         server: Server,
         state: State,
         record: &Record,
     ) -> Option<Failure> {
-        let reported = self.state_votes.get_mut(server);
-        let same_term =
-            reported.filter(|(term, _, at)| *term == state.term && at.inc == record.at.inc);
+        let last_vote = self.state_votes.get_mut(server);
+        let vote_in_term =
+            last_vote.filter(|vote| vote.term == state.term && vote.since.inc == record.at.inc);
 
-        if let (Some((term, to, at)), None) = (same_term, state.voted_for) {
-            let failure = Failure::new(
-                format!(
-                    "{server} forgot that it had voted for {} in term {term}.",
-                    candidate_name(server, to)
-                ),
-                format!(
-                    "{server} should have kept its vote until it entered a new term; otherwise, it \
-                     could vote twice."
-                ),
-            );
-            // This rule skips most records, so the vote may have been lost in an earlier step.
-            let lost_at = cx.server(server).and_then(|view| view.vote_changed).unwrap_or(record.at);
-            let failure = failure
-                .shown_by(at, "its vote")
-                .shown_by(lost_at, "the same term without the vote");
-            return Some(failure.shown_by_all((lost_at != record.at).then_some((record.at, ""))));
+        // If the state has a vote, remember the first record that showed it.
+        if let Some(candidate) = state.voted_for {
+            if vote_in_term.is_none_or(|vote| vote.candidate != candidate) {
+                *last_vote = Some(StateVote { term: state.term, candidate, since: record.at });
+            }
+            return None;
         }
 
-        if let (Event::VoteConfirm { candidate_server_id: to, term, .. }, None) =
-            (&record.event, state.voted_for)
-            && *term == state.term
+        // Otherwise, the server must not have voted in this term, either earlier or now.
+        if let Some(vote) = vote_in_term {
+            return Some(forgotten_vote(cx, server, vote, record.at));
+        }
+        if let Event::VoteConfirm { candidate_server_id: to, term, .. } = record.event
+            && term == state.term
         {
             let failure = Failure::new(
                 format!("{server} voted for {to} in term {term}, but did not set votedFor."),
@@ -197,63 +210,96 @@ impl OneVote {
             );
             return Some(failure.shown_by(record.at, "the vote"));
         }
-
-        if let Some(to) = state.voted_for {
-            let since =
-                same_term.filter(|(_, before, _)| *before == to).map_or(record.at, |(.., at)| at);
-            *reported = Some((state.term, to, since));
-        }
         None
     }
+
+    /// Judges a binding vote: it must be for the same candidate as the first one in its term.
+    fn judge_vote(&mut self, voter: Server, vote: BindingVote, tally: &mut Tally) {
+        let last_vote = self.last_votes.get_mut(voter);
+        if last_vote.is_some_and(|last| last.term == vote.term && last.candidate == vote.candidate)
+        {
+            return;
+        }
+
+        let first_vote = *self.first_votes.get_or_insert_with((voter, vote.term), || vote);
+        if first_vote.candidate != vote.candidate {
+            return tally.fail(double_vote(voter, first_vote, vote));
+        }
+        *last_vote = Some(vote);
+        tally.met();
+    }
+}
+
+/// Describes a vote that is gone from the state in the record `at`, in the same term.
+fn forgotten_vote(cx: &Context, server: Server, vote: StateVote, at: Stamp) -> Failure {
+    let failure = Failure::new(
+        format!(
+            "{server} forgot that it had voted for {} in term {}.",
+            candidate_name(server, vote.candidate),
+            vote.term
+        ),
+        format!(
+            "{server} should have kept its vote until it entered a new term; otherwise, it could \
+             vote twice."
+        ),
+    );
+
+    // Show where the vote was lost. This rule skips most records, so that may be an earlier step.
+    let lost_at = cx.server(server).and_then(|view| view.vote_changed).unwrap_or(at);
+    let failure = failure
+        .shown_by(vote.since, "its vote")
+        .shown_by(lost_at, "the same term without the vote");
+    if lost_at == at {
+        return failure;
+    }
+
+    // The last witness is always the record that completes the violation. This one shows nothing
+    // new, so it has no note.
+    failure.shown_by(at, "")
+}
+
+/// Describes two votes for different candidates in one term.
+fn double_vote(voter: Server, first: BindingVote, second: BindingVote) -> Failure {
+    let BindingVote { term, candidate, .. } = second;
+    let message = format!(
+        "{voter} voted twice in term {term}: first for {}, then for {}.",
+        candidate_name(voter, first.candidate),
+        candidate_name(voter, candidate)
+    );
+    let expected = if voter == candidate {
+        format!(
+            "{voter} had already voted in term {term}, so it should have become a candidate in a \
+             new term."
+        )
+    } else {
+        format!("{voter} should have refused to vote for {candidate}.")
+    };
+
+    // Show a restart in between, unless the second vote is itself the record of that restart.
+    let mut failure =
+        Failure::new(message, expected).shown_by(first.at, first.note("first", voter));
+    if first.at.inc != second.at.inc && second.at.seq > 1 {
+        failure = failure.shown_by(Stamp { seq: 1, ..second.at }, "restarts between the votes");
+    }
+    failure.shown_by(second.at, second.note("second", voter))
 }
 
 impl Rule for OneVote {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if let (Some(server), Some(state)) = (cx.judged(record), record.state)
-            && let Some(failure) = self.check_vote_kept(cx, server, state, record)
+        // A start without a state hides the vote that is on disk.
+        let is_start = matches!(record.event, Event::ServerStart { .. });
+        if is_start && record.state.is_none() && cx.real_disks && !cx.is_outside_groups() {
+            return tally.unknown(|| stateless(record));
+        }
+
+        let Some(voter) = cx.judged(record) else { return };
+        if let Some(state) = record.state
+            && let Some(failure) = self.check_voted_for(cx, voter, state, record)
         {
             return tally.fail(failure);
         }
-
-        let Some((candidate, term, evidence)) = binding_vote(cx, record) else {
-            let is_start =
-                matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
-            if is_start && cx.real_disks && record.state.is_none() {
-                tally.unknown(|| stateless(record));
-            }
-            return;
-        };
-
-        let Some(voter) = cx.judged(record) else { return };
-        let last = self.last.get_mut(voter);
-        if *last == Some((term, candidate)) {
-            return;
+        if let Some(vote) = BindingVote::in_record(cx, record) {
+            self.judge_vote(voter, vote, tally);
         }
-
-        let &mut (first, at, first_evidence) =
-            self.votes.get_or_insert_with((voter, term), || (candidate, record.at, evidence));
-        if first == candidate {
-            *last = Some((term, candidate));
-            return tally.met();
-        }
-
-        let (a, b) = (candidate_name(voter, first), candidate_name(voter, candidate));
-        let message = format!("{voter} voted twice in term {term}: first for {a}, then for {b}.");
-        let expected = if voter == candidate {
-            format!(
-                "{voter} had already voted in term {term}, so it should have become a candidate in \
-                 a new term."
-            )
-        } else {
-            format!("{voter} should have refused to vote for {candidate}.")
-        };
-
-        let restart = (at.inc != record.at.inc && record.at.seq > 1)
-            .then_some((Stamp { seq: 1, ..record.at }, "restarts between the votes"));
-        let failure = Failure::new(message, expected)
-            .shown_by(at, first_evidence.note("first", voter, first))
-            .shown_by_all(restart)
-            .shown_by(record.at, evidence.note("second", voter, candidate));
-        tally.fail(failure);
     }
 }

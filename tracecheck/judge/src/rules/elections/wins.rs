@@ -4,7 +4,7 @@
 use crate::context::{Context, PerServer, Trigger};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::{candidate_name, join_and, message_name};
+use crate::wording::{candidate_name, in_parentheses, message_name};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
 
@@ -37,12 +37,18 @@ struct WinsWithQuorum {
 impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
+
+        // Judge each win once, at the first of its two events. E6 reports a second leader.
         let term = match record.event {
-            Event::ProposalAccepted { term, .. } => *self.accepted.get_mut(server).insert(term),
+            Event::ProposalAccepted { term, .. } => {
+                *self.accepted.get_mut(server) = Some(term);
+                term
+            }
             Event::CoordElected { term, .. } => {
-                let is_judged = *self.accepted.get_mut(server) == Some(term);
-                // E6 reports a second leader.
-                if self.last_elected.replace(term) == Some(term) || is_judged {
+                let is_already_judged = *self.accepted.get_mut(server) == Some(term);
+                let is_second_leader = self.last_elected == Some(term);
+                self.last_elected = Some(term);
+                if is_already_judged || is_second_leader {
                     return;
                 }
                 term
@@ -50,13 +56,15 @@ impl Rule for WinsWithQuorum {
             _ => return,
         };
 
-        // A configuration that the winner appends in the same step did not apply to the election.
+        // Count the votes that had reached the winner, in the configuration with which its step
+        // began. One that it appends in the same step did not apply to the election.
         let configuration = &cx.members.used_in_step(server)[0].configuration;
         let mut granted = ServerSet::default();
         let mut responders = Vec::new();
         let mut notes = Vec::new();
         for vote in cx.votes(term, server) {
-            // A crash can undo a vote that is still waiting for the disk.
+            // With real disks, another server's vote counts from when it is sent, because a crash
+            // can undo a vote that is still waiting for the disk.
             let cast =
                 if cx.real_disks && vote.voter != server { vote.sent } else { Some(vote.at) };
             let note = if !cast.is_some_and(|cast| cx.order.happens_before(cast, record.at)) {
@@ -75,37 +83,37 @@ impl Rule for WinsWithQuorum {
             return tally.met();
         };
 
-        let Shortfall { actual, required, .. } = shortfall;
-        let name_of = |voter: &Server| {
-            if *voter == server { "its own".to_owned() } else { voter.to_string() }
-        };
-        let responders: Vec<String> =
-            responders.iter().filter(|voter| shortfall.counts(**voter)).map(name_of).collect();
-        let voter_list = if responders.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", join_and(&responders))
-        };
-        let votes = shortfall.format_count("vote", "votes");
-        let missing_votes = if required - actual == 1 {
-            "one more vote".to_owned()
-        } else {
-            format!("{} more votes", required - actual)
-        };
-
-        let failure = Failure::new(
-            format!(
-                "{server} declared itself the winner of term {term} with {votes}{voter_list}, but \
-                 needed {required}."
-            ),
-            format!("{server} should have waited for {missing_votes}."),
-        );
-        let failure = failure
+        let failure = too_few_votes(server, term, &responders, &shortfall)
             .shown_by_all(notes)
             .shown_by_all(reply_without_vote(cx, server, term))
             .shown_by(record.at, "declares itself the winner");
         tally.fail_unless_missing(cx.missing(), format_args!("votes for {server}"), failure);
     }
+}
+
+/// Describes a win for which the votes of `voters` were too few.
+fn too_few_votes(server: Server, term: Term, voters: &[Server], shortfall: &Shortfall) -> Failure {
+    let mut names = Vec::new();
+    for &voter in voters {
+        if shortfall.counts(voter) {
+            names.push(if voter == server { "its own".to_owned() } else { voter.to_string() });
+        }
+    }
+    let voter_list = in_parentheses(&names);
+
+    let Shortfall { actual, required, .. } = *shortfall;
+    let votes = shortfall.format_count("vote", "votes");
+    let missing_votes = match required - actual {
+        1 => "one more vote".to_owned(),
+        count => format!("{count} more votes"),
+    };
+    Failure::new(
+        format!(
+            "{server} declared itself the winner of term {term} with {votes}{voter_list}, but \
+             needed {required}."
+        ),
+        format!("{server} should have waited for {missing_votes}."),
+    )
 }
 
 /// Returns the reply that the winner was handling, if it is not a vote for this term.
@@ -149,6 +157,7 @@ A common bug is to count the vote but not become the leader until the next timer
 
 #[derive(Default)]
 struct BecomesLeader {
+    /// The term and the record of each server's ProposalAccepted, until its CoordElected follows.
     pending: PerServer<Option<(Term, Stamp)>>,
 }
 
@@ -224,6 +233,7 @@ electing a new leader.",
 
 #[derive(Default)]
 struct OneLeader {
+    /// The first server that was elected in each term, and its CoordElected.
     elected: SortedMap<Term, (Server, Stamp)>,
     /// The election timeout that ended a term's leadership on the leader itself.
     step_down_timeouts: SortedMap<(Server, Term), Stamp>,
@@ -289,12 +299,12 @@ impl Rule for OneLeader {
                 );
             }
             Event::CoordFail { .. } => {
+                // Note a leader that starts an election: it has forgotten to stop its timer.
                 let is_campaigning = record.state.is_some_and(|state| state.role != Role::Follower);
-                let leader_state = cx
-                    .step(server)
-                    .before
-                    .filter(|(state, _)| is_campaigning && state.role == Role::Leader);
-                if let Some((state, _)) = leader_state {
+                if is_campaigning
+                    && let Some((state, _)) = cx.step(server).before
+                    && state.role == Role::Leader
+                {
                     self.step_down_timeouts.insert((server, state.term), record.at);
                 }
                 return;

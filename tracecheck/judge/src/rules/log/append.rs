@@ -109,9 +109,12 @@ enum LeaderEntry {
     Nothing,
     /// The server was not handling a request.
     NoRequest,
+    /// The trace does not show what the leader has.
     Undecided,
 }
 
+/// Finds out what the leader has at index `from`. The write has `entries` from there on, after
+/// `unchanged` ones that it merely repeated.
 fn leader_entry(
     cx: &Context,
     server: Server,
@@ -164,11 +167,15 @@ impl Rule for ReplacesOnConflict {
         let from = *from + unchanged as Index;
         let range = format_range(from, last);
 
+        // Accept the write if the leader's entry conflicts with the first replaced one.
         let (reason, request) = match leader_entry(cx, server, from, entries, unchanged) {
             LeaderEntry::Term(term, _) if term != old.term => return tally.met(),
             // The same term with a different operation is also a conflict. L5 reports it.
             LeaderEntry::Term(term, _)
-                if entries.first().is_some_and(|new| new.1 == term && Slot::from(new) != *old) =>
+                if entries
+                    .first()
+                    .map(Slot::from)
+                    .is_some_and(|new| new.term == term && new != *old) =>
             {
                 return tally.met();
             }

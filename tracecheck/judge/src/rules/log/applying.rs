@@ -55,7 +55,9 @@ struct AppliesInOrder {
 /// The progress of one incarnation of a server.
 #[derive(Default)]
 struct Progress {
+    /// The commit index, and the first record that shows it.
     committed: Option<(Index, Stamp)>,
+    /// The last index that was passed to the service, as an entry or in a snapshot.
     applied: Index,
     /// The last record that applied an entry or a snapshot.
     last: Option<Stamp>,
@@ -74,15 +76,26 @@ struct Progress {
 impl Progress {
     /// Replaces the log with these entries, starting at index `from`.
     fn note_write(&mut self, from: Index, entries: &[EntryId]) {
-        // A step's first record shows its commit index before the log has the entries.
+        // Look at these entries again: a step's first record shows its commit index before the log
+        // has the entries, so they may have been passed over.
         self.drained_upto = self.drained_upto.min(from - 1);
+
         drop(self.internal_entries.split_off(&from));
-        let internal_entries = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
-        self.internal_entries.extend(
-            internal_entries.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied),
-        );
+        for &EntryId(index, _, operation) in entries {
+            if operation == 0 && index > self.applied {
+                self.internal_entries.insert(index);
+            }
+        }
     }
 
+    /// Notes that the record `at` passed everything up to `index` to the service.
+    fn note_applied(&mut self, index: Index, at: Stamp) {
+        self.applied = index;
+        self.last = Some(at);
+        self.heartbeats_waited = 0;
+    }
+
+    /// Checks that the commit index never decreases.
     fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
         let Some(state) = record.state else { return };
         let commit_index = state.commit_index;
@@ -110,12 +123,14 @@ impl Progress {
         tally: &mut Tally,
     ) {
         let Some((committed, at)) = self.committed else { return };
-        let Some(log) = cx.log(server).filter(|_| committed > self.drained_upto.max(self.applied))
-        else {
+        let done_upto = self.drained_upto.max(self.applied);
+        if committed <= done_upto {
             return;
-        };
+        }
+        let Some(log) = cx.log(server) else { return };
 
-        let mut unapplied = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
+        // Find the first committed entry that is waiting.
+        let mut unapplied = done_upto + 1..=committed.min(log.last());
         // A no-op (operation 0) is never applied, so it cannot be overdue.
         let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
         let Some(index) = unapplied.find(|index| is_operation(log.at(*index))) else {
@@ -124,6 +139,7 @@ impl Progress {
             return;
         };
 
+        // Count the message as a heartbeat, unless it belongs to a burst.
         if self.heartbeats_waited > 0 && record.t_ns < self.next_heartbeat_ns {
             return;
         }
@@ -152,6 +168,8 @@ impl Progress {
         );
     }
 
+    /// Judges an Apply: it must be for the next entry that has an operation, and that entry must be
+    /// committed.
     fn judge_apply(
         &mut self,
         cx: &Context,
@@ -162,23 +180,22 @@ impl Progress {
     ) {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
 
+        // Move past the entry, and take the internal entries up to it out of the set.
         let applied = self.applied;
         let last = self.last;
-        let later = self.internal_entries.split_off(&index.saturating_add(1));
-        let internal_entries = std::mem::replace(&mut self.internal_entries, later);
-        (self.applied, self.last, self.heartbeats_waited) =
-            (index.max(applied), Some(record.at), 0);
+        let later_entries = self.internal_entries.split_off(&index.saturating_add(1));
+        let internal_entries = std::mem::replace(&mut self.internal_entries, later_entries);
+        self.note_applied(index.max(applied), record.at);
 
-        let next = applied.saturating_add(1);
-        let failure = if index <= applied {
+        let mut failure = if index <= applied {
             Failure::new(
                 format!(
                     "{server} applied entry {index} again, even though it had already applied all \
                      entries up to {applied}."
                 ),
-                format!("{server} should have continued with entry {next}."),
+                format!("{server} should have continued with entry {}.", applied.saturating_add(1)),
             )
-        } else if let Some((missed_index, skipped)) =
+        } else if let Some((skipped_index, skipped)) =
             first_skipped(cx, server, applied, index, &internal_entries)
         {
             if skipped == EntryLookup::Unknown {
@@ -188,21 +205,7 @@ impl Progress {
                     )
                 });
             }
-            match cx.log(server).map_or(0, |log| log.snapshot.0) {
-                covered if covered > applied => Failure::new(
-                    format!(
-                        "{server} applied entry {index}, but had not passed the snapshot up to \
-                         {covered} to its service."
-                    ),
-                    format!(
-                        "{server} should have passed the snapshot to its service when it started."
-                    ),
-                ),
-                _ => Failure::new(
-                    format!("{server} applied entry {index}, but skipped entry {missed_index}."),
-                    format!("{server} should have applied entry {missed_index} first."),
-                ),
-            }
+            skipped_failure(cx, server, applied, skipped_index, index)
         } else if index > state.commit_index {
             let commit_index = state.commit_index;
             Failure::new(
@@ -216,17 +219,42 @@ impl Progress {
             return tally.met();
         };
 
-        let failure = failure
-            .shown_by_all(
-                last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))),
-            )
-            .shown_by(record.at, format!("applies entry {index}"));
+        if let Some(at) = last
+            && applied > 0
+        {
+            failure = failure.shown_by(at, format!("applied up to {applied}"));
+        }
+        let failure = failure.shown_by(record.at, format!("applies entry {index}"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
             failure,
         );
     }
+}
+
+/// Describes a server that went from entry `applied` to entry `index` without entry `skipped`.
+fn skipped_failure(
+    cx: &Context,
+    server: Server,
+    applied: Index,
+    skipped: Index,
+    index: Index,
+) -> Failure {
+    let snapshot = cx.log(server).map_or(0, |log| log.snapshot_index());
+    if snapshot > applied {
+        return Failure::new(
+            format!(
+                "{server} applied entry {index}, but had not passed the snapshot up to {snapshot} \
+                 to its service."
+            ),
+            format!("{server} should have passed the snapshot to its service when it started."),
+        );
+    }
+    Failure::new(
+        format!("{server} applied entry {index}, but skipped entry {skipped}."),
+        format!("{server} should have applied entry {skipped} first."),
+    )
 }
 
 /// Returns the first index strictly between `applied` and `index` that does not hold a leader's
@@ -252,7 +280,7 @@ impl Rule for AppliesInOrder {
         let Some(server) = cx.judged(record) else { return };
         let progress = self.servers.get_mut(server);
 
-        if cx.now.opens {
+        if cx.begins_incarnation() {
             *progress = Progress::default();
         }
 
@@ -262,10 +290,7 @@ impl Rule for AppliesInOrder {
                 progress.note_write(from, entries)
             }
             Event::Restored { ref entries, .. } => progress.note_write(1, entries),
-            Event::SnapshotInstalled { index, .. } => {
-                (progress.applied, progress.last, progress.heartbeats_waited) =
-                    (index, Some(record.at), 0);
-            }
+            Event::SnapshotInstalled { index, .. } => progress.note_applied(index, record.at),
             Event::Apply { index, .. } => progress.judge_apply(cx, server, index, record, tally),
             Event::Recv { kind: Kind::AppendRequest, .. } => {
                 progress.count_heartbeat(cx, server, record, tally)

@@ -3,7 +3,7 @@
 use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::Shortfall;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::wording::{join_and, pluralize};
+use crate::wording::{in_parentheses, pluralize};
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State, Term};
 
 pub(crate) const L3: RuleInfo = RuleInfo {
@@ -39,11 +39,13 @@ struct Copies {
     unknown_voter: Option<Server>,
 }
 
+/// Finds the copies of an entry that `server` committed at `at`, among the voters that fell short.
 fn find_copies(
     cx: &Context,
     at: Stamp,
     server: Server,
-    (term, index): (Term, Index),
+    term: Term,
+    index: Index,
     shortfall: &Shortfall,
 ) -> Copies {
     let mut servers = vec![];
@@ -81,10 +83,13 @@ impl Rule for LeaderCommits {
             return tally.met();
         };
 
+        // Too few copies are known. That proves nothing if a voter's disk is unknown.
         let required = shortfall.required;
         let Copies { servers, witnesses, unknown_voter } =
-            find_copies(cx, record.at, server, (term, index), &shortfall);
-        if let (None, Some(unknown_voter)) = (cx.missing(), unknown_voter) {
+            find_copies(cx, record.at, server, term, index, &shortfall);
+        if let Some(unknown_voter) = unknown_voter
+            && cx.missing().is_none()
+        {
             let missing =
                 cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
             return tally.unknown(|| {
@@ -94,8 +99,7 @@ impl Rule for LeaderCommits {
         }
 
         let names: Vec<String> = servers.iter().map(Server::to_string).collect();
-        let voter_list =
-            if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
+        let voter_list = in_parentheses(&names);
         let holders = shortfall.format_count("server", "servers");
         let quorum = pluralize(required.into(), "server");
 
@@ -172,9 +176,8 @@ impl Rule for FollowerCommits {
             }
             Event::AppendConfirm { .. } => return check_within_log(cx, record, tally),
             _ if record.at.inc == 1 => {
-                self.initial_commit_index = self
-                    .initial_commit_index
-                    .max(record.state.map_or(0, |state| state.commit_index));
+                let commit_index = record.state.map_or(0, |state| state.commit_index);
+                self.initial_commit_index = self.initial_commit_index.max(commit_index);
                 return;
             }
             _ => return,
@@ -183,25 +186,30 @@ impl Rule for FollowerCommits {
         let Some(server) = cx.judged(record) else { return };
         let commit_record = FollowerCommit { server, term, index, entry_term, at: record.at };
 
-        let earlier =
+        // Look for a leader's commit of this entry that the follower could have known about.
+        let known_commits =
             cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
-        let mut other = None;
-        for commit in earlier {
-            if (commit.entry_term, commit.operation) == (entry_term, operation) {
+        let mut conflicting = None;
+        for commit in known_commits {
+            if commit.entry_term == entry_term && commit.operation == operation {
                 return commit_record.judge_match(cx, record.state, tally);
             }
-            other = Some(commit);
+            conflicting = Some(commit);
         }
 
-        if other.is_none() && cx.commits.committed_before(index, record.at, &cx.order) {
-            return commit_record.judge_match(cx, record.state, tally);
-        }
-        // A scripted leader records no commits.
-        if other.is_none() && (cx.has_scripted_server() || index <= self.initial_commit_index) {
-            return commit_record.judge_by_message(cx, tally);
+        if conflicting.is_none() {
+            // The commit of a later entry includes this one.
+            if cx.commits.committed_before(index, record.at, &cx.order) {
+                return commit_record.judge_match(cx, record.state, tally);
+            }
+            // Fall back on the leader's messages if its commit cannot be in the trace. A scripted
+            // leader records none.
+            if cx.has_scripted_server() || index <= self.initial_commit_index {
+                return commit_record.judge_by_message(cx, tally);
+            }
         }
 
-        let failure = commit_record.failure(cx, other, cx.commits.at(index).next());
+        let failure = commit_record.failure(cx, conflicting, cx.commits.at(index).next());
         tally.fail_unless_missing(
             cx.missing(),
             format_args!("the commit of entry {index}"),

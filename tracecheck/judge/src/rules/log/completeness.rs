@@ -47,6 +47,7 @@ struct CheckedPrefix {
 /// A server that won an election.
 struct ElectedLeader {
     server: Server,
+    term: Term,
     at: Stamp,
     /// Its last log index at the time of the election.
     last: Index,
@@ -63,17 +64,15 @@ impl LeaderCompleteness {
 
         if *unchanged_upto > prev_index {
             *unchanged_upto = prev_index;
-            for elected in self
-                .elected
-                .iter_mut()
-                .flat_map(|(_, leaders)| leaders)
-                .filter(|elected| elected.server == server)
-            {
-                elected.unchanged_upto = elected.unchanged_upto.min(prev_index);
+            for (_, leaders) in self.elected.iter_mut() {
+                for leader in leaders.iter_mut().filter(|leader| leader.server == server) {
+                    leader.unchanged_upto = leader.unchanged_upto.min(prev_index);
+                }
             }
         }
     }
 
+    /// Checks that a new leader has every entry that was committed in an earlier term.
     fn judge_election(
         &mut self,
         cx: &Context,
@@ -84,43 +83,34 @@ impl LeaderCompleteness {
     ) {
         let Some(log) = cx.log(server) else { return };
         let last = log.last();
+        let leader = ElectedLeader { server, term, at, last, unchanged_upto: last };
         let prefix = self.servers.get_mut(server);
 
-        let start = prefix.checked.max(log.snapshot.0).saturating_add(1);
-        let mut is_certain = true;
+        // Compare the commits after the snapshot that no earlier election has checked.
+        let start = prefix.checked.max(log.snapshot_index()).saturating_add(1);
+        let mut has_checked_all = true;
         for commit in cx.commits.starting_at(start) {
             if commit.term >= term {
                 // This leader need not have the entry, but a later one does, so it must not be
                 // marked as checked.
-                is_certain = false;
+                has_checked_all = false;
                 continue;
             }
             match log.at(commit.index).holds(commit.entry_term, commit.operation) {
                 Some(true) => {}
                 Some(false) => {
-                    return report_missing_entry(cx, (server, term, at), commit, false, tally);
+                    return report_missing_entry(cx, &leader, commit, Order::CommitFirst, tally);
                 }
-                None => {
-                    return tally.unknown(|| {
-                        format!(
-                            "the trace does not show what {server} had at index {}",
-                            commit.index
-                        )
-                    });
-                }
+                None => return report_unknown_entry(server, commit.index, tally),
             }
         }
 
-        if is_certain {
+        // Remember the election, because an earlier leader may yet commit more.
+        if has_checked_all {
             prefix.checked = cx.commits.last();
         }
         prefix.unchanged_upto = last;
-        self.elected.get_or_default(term).push(ElectedLeader {
-            server,
-            at,
-            last,
-            unchanged_upto: last,
-        });
+        self.elected.get_or_default(term).push(leader);
 
         // Before the first commit there is nothing to compare.
         if cx.commits.last() > 0 {
@@ -131,44 +121,54 @@ impl LeaderCompleteness {
     /// Finds servers that were elected in a later term without the entry that has just been
     /// committed.
     fn judge_late_commit(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
-        for &(term, ref elected) in self.elected.range(commit.term.saturating_add(1)..) {
-            for ElectedLeader { server, at, last, unchanged_upto } in elected {
-                // If the leader's entry has changed since the election, its current log does not
-                // show what it was elected with.
-                if !cx.is_judged(*server)
-                    || (commit.index > *unchanged_upto && commit.index <= *last)
-                {
+        for (_, leaders) in self.elected.range(commit.term.saturating_add(1)..) {
+            for leader in leaders {
+                // Skip a leader whose entry has changed since the election: its current log does
+                // not show what it was elected with.
+                let had_index = commit.index <= leader.last;
+                let has_changed = had_index && commit.index > leader.unchanged_upto;
+                if has_changed || !cx.is_judged(leader.server) {
                     continue;
                 }
 
-                let Some(log) = cx.log(*server) else { continue };
-                let has_entry = commit.index <= *last;
+                let Some(log) = cx.log(leader.server) else { continue };
                 match log.at(commit.index).holds(commit.entry_term, commit.operation) {
-                    Some(true) if has_entry => tally.met(),
-                    None => tally.unknown(|| {
-                        format!(
-                            "the trace does not show what {server} had at index {}",
-                            commit.index
-                        )
-                    }),
-                    _ => {
-                        return report_missing_entry(cx, (*server, term, *at), commit, true, tally);
+                    Some(true) if had_index => tally.met(),
+                    Some(_) => {
+                        return report_missing_entry(
+                            cx,
+                            leader,
+                            commit,
+                            Order::ElectionFirst,
+                            tally,
+                        );
                     }
+                    None => report_unknown_entry(leader.server, commit.index, tally),
                 }
             }
         }
     }
 }
 
-/// Reports a server that was elected without a committed entry. `late` means that the commit was
-/// recorded after the election.
+/// The order in which a commit and an election were recorded.
+enum Order {
+    CommitFirst,
+    ElectionFirst,
+}
+
+fn report_unknown_entry(server: Server, index: Index, tally: &mut Tally) {
+    tally.unknown(|| format!("the trace does not show what {server} had at index {index}"));
+}
+
+/// Reports a server that was elected without a committed entry.
 fn report_missing_entry(
     cx: &Context,
-    (server, term, elected): (Server, Term, Stamp),
+    leader: &ElectedLeader,
     commit: &Commit,
-    late: bool,
+    order: Order,
     tally: &mut Tally,
 ) {
+    let ElectedLeader { server, term, .. } = *leader;
     let Commit { index, entry_term, .. } = *commit;
 
     let actual = match cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(index)) {
@@ -196,10 +196,12 @@ fn report_missing_entry(
         ),
     );
 
-    let committed = (commit.at, format!("commits entry {index} of term {entry_term}"));
-    let elected = (elected, "elected without it".to_owned());
-    let (first, last) = if late { (elected, committed) } else { (committed, elected) };
-    let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
+    let commits = format!("commits entry {index} of term {entry_term}");
+    let elected = "elected without it";
+    let failure = match order {
+        Order::CommitFirst => failure.shown_by(commit.at, commits).shown_by(leader.at, elected),
+        Order::ElectionFirst => failure.shown_by(leader.at, elected).shown_by(commit.at, commits),
+    };
     tally.fail_unless_missing(
         cx.describe_missing_from(server),
         format_args!("a write by {server}"),
@@ -223,11 +225,7 @@ impl Rule for LeaderCompleteness {
             Event::CoordElected { term, .. } if cx.is_judged(server) => {
                 self.judge_election(cx, server, *term, record.at, tally);
             }
-            Event::CoordCommit { term, index, entry_term, operation } => {
-                let term = *term;
-                let index = *index;
-                let entry_term = *entry_term;
-                let operation = *operation;
+            &Event::CoordCommit { term, index, entry_term, operation } => {
                 let commit = Commit { at: record.at, server, term, index, entry_term, operation };
                 self.judge_late_commit(cx, &commit, tally);
             }

@@ -43,6 +43,7 @@ impl Rule for ValidConfirms {
             return;
         }
 
+        // Find the request that the follower is answering.
         let request = match cx.current_request(server) {
             Some((from, RequestLookup::Request(request))) if from == to => request,
             // A scripted server might not record what it sends.
@@ -60,22 +61,25 @@ impl Rule for ValidConfirms {
         let leader_term = request.term_at(matched);
         let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
+
+        // Leave the record to D1 if the server has the entries in memory, but its writes do not
+        // show them yet.
         if cx.real_disks
-            && record
-                .state
-                .is_some_and(|state| state.last_index >= matched && state.last_index != end)
+            && let Some(state) = record.state
+            && state.last_index >= matched
+            && state.last_index != end
         {
-            // The server has the entries, but has not written them to disk yet. D1 covers that
-            // case.
             return;
         }
 
-        // The log in memory ends with the right entry, so only the write is missing.
+        // If the log in memory ends with the right entry, only the order of the write is wrong.
         let is_late_write = cx.real_disks
             && matched <= last
             && record.state.is_some_and(|state| {
                 state.last_index == matched && Some(state.last_term) == leader_term
             });
+
+        // Compare the acknowledged index with the request, and then with the follower's log.
         let problem = match (leader_term, own_entry) {
             _ if matched > last => {
                 format!("but the request that it answered ended at entry {last}")

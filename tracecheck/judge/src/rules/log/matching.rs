@@ -1,7 +1,7 @@
 //! Logs match (L5), and so do state machines (L7).
 
 use super::append::format_range;
-use crate::context::{Context, Slot};
+use crate::context::{Context, Log, Slot};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
@@ -62,6 +62,7 @@ impl LogMatching {
             Entry::Occupied(slot) => slot.into_mut(),
         };
 
+        // The entry must have the same operation.
         if existing.operation != operation {
             let failure = if existing.at.node == server.into() {
                 Failure::new(
@@ -87,26 +88,32 @@ impl LogMatching {
             return Some(failure.shown_by(existing.at, "the first record of the entry"));
         }
 
-        let (first, seen) = *existing.predecessor.get_or_insert((prev_term?, at));
-        let prev_term = prev_term.filter(|prev_term| *prev_term != first)?;
+        // It must also follow an entry of the same term. The first record to show one defines it.
+        let prev_term = prev_term?;
+        let (known_term, seen) = *existing.predecessor.get_or_insert((prev_term, at));
+        if prev_term == known_term {
+            return None;
+        }
 
-        let describe_term = |term: Term| {
-            if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") }
-        };
-        let (first, prev_term) = (describe_term(first), describe_term(prev_term));
+        let expected = describe_predecessor(known_term);
+        let actual = describe_predecessor(prev_term);
         let failure = Failure::new(
             format!(
-                "Entry {index} of term {term} follows {first} on {}, but {prev_term} on {server}.",
+                "Entry {index} of term {term} follows {expected} on {}, but {actual} on {server}.",
                 seen.node
             ),
             format!(
-                "{server} should have accepted entry {index} only if it directly followed {first}, \
-                 as it does on {}.",
+                "{server} should have accepted entry {index} only if it directly followed \
+                 {expected}, as it does on {}.",
                 seen.node
             ),
         );
-        Some(failure.shown_by(seen, format!("follows {first}")))
+        Some(failure.shown_by(seen, format!("follows {expected}")))
     }
+}
+
+fn describe_predecessor(term: Term) -> String {
+    if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") }
 }
 
 /// Returns the entries that a record shows, and the term of the entry before them, if it is known.
@@ -115,7 +122,8 @@ fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Op
         Event::AppendEntry { entries, prev_term, .. } => Some((entries, Some(*prev_term))),
         Event::Restored { entries, snap_index, snap_term, .. } => {
             let first = entries.first().map_or(0, |EntryId(index, _, _)| *index);
-            Some((entries, Some(*snap_term).filter(|_| first == snap_index.saturating_add(1))))
+            let follows_snapshot = first == snap_index.saturating_add(1);
+            Some((entries, if follows_snapshot { Some(*snap_term) } else { None }))
         }
         Event::LogWrite { entries, from, .. } if *from > 0 => {
             let log = cx.log(record.server()?)?;
@@ -125,6 +133,20 @@ fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Op
     }
 }
 
+/// Whether a part of a log begins with these entries, whatever their indexes.
+fn starts_with(slots: &[Slot], entries: &[EntryId]) -> bool {
+    slots.len() >= entries.len()
+        && entries.iter().zip(slots).all(|(entry, slot)| Slot::from(entry) == *slot)
+}
+
+/// Returns the index closest to `near` at which a log has these entries. There must be at least
+/// one entry.
+fn find_entries(log: &Log, entries: &[EntryId], near: Index) -> Option<Index> {
+    let windows = log.after(log.base()).windows(entries.len());
+    let matches = windows.zip(log.base() + 1..).filter(|(slots, _)| starts_with(slots, entries));
+    matches.map(|(_, index)| index).min_by_key(|index| index.abs_diff(near))
+}
+
 /// Reports a leader's message that has entries at the wrong indexes or the wrong prevLogTerm.
 fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
     let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else {
@@ -132,48 +154,38 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
     };
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
 
-    let matches_sent = |slots: &[Slot]| {
-        slots.len() >= entries.len()
-            && entries.iter().zip(slots).all(|(entry, slot)| Slot::from(entry) == *slot)
-    };
-    if !entries.is_empty() && !matches_sent(log.after(prev_index)) {
-        let windows = log.after(log.base()).windows(entries.len()).zip(log.base() + 1..);
-        let matching_starts =
-            windows.filter(|(slots, _)| matches_sent(slots)).map(|(_, first)| first);
-        let first_index = prev_index.saturating_add(1);
-        let first = matching_starts.min_by_key(|first| first.abs_diff(first_index))?;
+    // If the entries do not follow prevLogIndex in the leader's log, look for them elsewhere in it.
+    if !starts_with(log.after(prev_index), entries) {
+        let claimed_first = prev_index.saturating_add(1);
+        let own_first = find_entries(log, entries, claimed_first)?;
         let last_offset = entries.len() as Index - 1;
-        let own_range = format_range(first, first + last_offset);
-        let claimed_range = format_range(first_index, first_index.saturating_add(last_offset));
+        let own_range = format_range(own_first, own_first + last_offset);
+        let claimed_range = format_range(claimed_first, claimed_first.saturating_add(last_offset));
         return Some(Failure::new(
             format!("{server} sent {to} its {own_range} as {claimed_range}."),
             format!(
                 "{server} should have set prevLogIndex to {}, the index before the first entry in \
                  the message.",
-                first - 1
+                own_first - 1
             ),
         ));
     }
 
+    // Compare prevLogTerm with the leader's log.
     let term = log.term_at(prev_index).filter(|term| *term != prev_term)?;
-    let (problem, detail) = match prev_index {
-        0 => (
-            "there is no entry before entry 1".to_owned(),
-            "because no entry precedes the first one",
-        ),
-        _ => (
-            format!("its entry {prev_index} has term {term}"),
-            "the term of the entry at prevLogIndex",
-        ),
-    };
-
-    Some(Failure::new(
-        format!(
-            "{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but \
-             {problem}."
-        ),
-        format!("{server} should have set prevLogTerm to {term}, {detail}."),
-    ))
+    let sent = format!("{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}");
+    let expected = format!("{server} should have set prevLogTerm to {term}");
+    Some(if prev_index == 0 {
+        Failure::new(
+            format!("{sent}, but there is no entry before entry 1."),
+            format!("{expected}, because no entry precedes the first one."),
+        )
+    } else {
+        Failure::new(
+            format!("{sent}, but its entry {prev_index} has term {term}."),
+            format!("{expected}, the term of the entry at prevLogIndex."),
+        )
+    })
 }
 
 impl Rule for LogMatching {
@@ -184,20 +196,18 @@ impl Rule for LogMatching {
             return tally.fail(failure.shown_by(record.at, "the message"));
         }
 
-        let Some((entries, mut before)) = entries_in(cx, record) else { return };
+        let Some((entries, mut prev_term)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
             return;
         }
 
-        for entry in entries {
-            if let Some(failure) = self.compare(server, *entry, before, record.at) {
-                let EntryId(index, term, _) = *entry;
-                return tally.fail(
-                    failure
-                        .shown_by(record.at, format!("a different entry {index} of term {term}")),
-                );
+        for &entry in entries {
+            let EntryId(index, term, _) = entry;
+            if let Some(failure) = self.compare(server, entry, prev_term, record.at) {
+                let note = format!("a different entry {index} of term {term}");
+                return tally.fail(failure.shown_by(record.at, note));
             }
-            before = Some(entry.1);
+            prev_term = Some(term);
         }
         tally.met();
     }
@@ -222,30 +232,40 @@ without a committed entry (L6), or a follower that commits entries that it has n
 
 #[derive(Default)]
 struct StateMachineSafety {
-    /// The first operation seen at each index, the record that showed it, and what the server did
-    /// with it. This map is never iterated.
-    operations: FxHashMap<Index, (u64, Stamp, &'static str)>,
+    /// The first operation seen at each index. This map is never iterated.
+    operations: FxHashMap<Index, SeenOperation>,
+}
+
+/// An operation that a server committed or applied in the record `at`.
+#[derive(Clone, Copy)]
+struct SeenOperation {
+    /// The operation's digest; 0 for a leader's no-op.
+    digest: u64,
+    at: Stamp,
+    /// "committed" or "applied".
+    verb: &'static str,
 }
 
 impl Rule for StateMachineSafety {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        let (index, operation, action) = match record.event {
+        let (index, digest, action) = match record.event {
             Event::Apply { index, operation } => (index, operation, "applied"),
-            Event::CoordCommit { index, operation, .. } => (index, operation, "committed"),
-            Event::ServerCommit { index, operation, .. } => (index, operation, "committed"),
+            Event::CoordCommit { index, operation, .. }
+            | Event::ServerCommit { index, operation, .. } => (index, operation, "committed"),
             _ => return,
         };
 
-        let &mut (first, at, first_action) =
-            self.operations.entry(index).or_insert((operation, record.at, action));
-        if first == operation {
+        let seen = SeenOperation { digest, at: record.at, verb: action };
+        let first = *self.operations.entry(index).or_insert(seen);
+        if first.digest == digest {
             return tally.met();
         }
 
+        let SeenOperation { at, verb: first_action, .. } = first;
         let subject = if at.node == record.at.node { "it".to_owned() } else { at.node.to_string() };
         // A leader's no-op has an index, but is never passed to the service.
-        let failure = if first == 0 && action == "applied" {
+        let failure = if first.digest == 0 && matches!(record.event, Event::Apply { .. }) {
             Failure::new(
                 format!(
                     "{server} applied an operation at index {index}, where {subject} had \

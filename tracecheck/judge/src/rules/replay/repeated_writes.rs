@@ -9,8 +9,35 @@ use super::{Entry, ExpectedOutcome, Replay, perform};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Index, KvCall, KvOutcome};
 
-/// A write to one key, with its index.
-type Write<'a> = (Index, &'a Entry);
+/// A log entry with an operation on the key that is being searched.
+#[derive(Clone, Copy)]
+pub(in crate::rules) struct Write<'a> {
+    pub(in crate::rules) index: Index,
+    pub(in crate::rules) entry: &'a Entry,
+}
+
+impl Write<'_> {
+    /// Whether the entry should have had no effect, being a retry or an outdated request.
+    fn is_repeated(&self) -> bool {
+        self.entry.first != self.index
+    }
+
+    /// Whether the entry's result, which has been judged correct, shows the value of its key.
+    fn reveals_value(&self) -> bool {
+        let ExpectedOutcome::Exactly(outcome) = &self.entry.answer else { return false };
+        !self.is_repeated()
+            && matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { swapped: true })
+    }
+}
+
+/// What remains to be explained: the first `count` writes must produce `value`.
+#[derive(Clone, Copy)]
+struct Goal<'a, 'v> {
+    count: usize,
+    value: &'v str,
+    /// The earliest repeated write that this explanation assumes to have taken effect.
+    reexecuted: Option<Write<'a>>,
+}
 
 /// The maximum number of search steps.
 const MAX_STEPS: u32 = 100_000;
@@ -35,25 +62,28 @@ impl Replay {
         call: &KvCall,
         answer: &KvOutcome,
     ) -> Option<Reexecution<'_>> {
-        let mut writes: Vec<Write<'_>> = Vec::new();
+        // Collect the writes to the key, and find the last entry that shows its value.
+        let mut writes = Vec::new();
         let mut last_correct = 0;
         for (&index, entry) in self.entries.range(..=last) {
             if entry.call.key() != call.key() {
                 continue;
             }
-            if reveals_value((index, entry)) {
+            let write = Write { index, entry };
+            if write.reveals_value() {
                 last_correct = index;
             }
             if !entry.call.is_get() {
-                writes.push((index, entry));
+                writes.push(write);
             }
         }
         // The key still had the right value at that entry, so no earlier repeat is the cause.
-        writes.retain(|write| !is_repeated(*write) || write.0 > last_correct);
+        writes.retain(|write| !write.is_repeated() || write.index > last_correct);
 
+        // Find an explanation, and then try to find another one without its write.
         let write = explain(&writes, call, answer)?;
-        writes.retain(|other| other.0 != write.0);
-        let alternative = explain(&writes, call, answer).map(|(index, _)| index);
+        writes.retain(|other| other.index != write.index);
+        let alternative = explain(&writes, call, answer).map(|other| other.index);
         Some(Reexecution { write, alternative })
     }
 }
@@ -69,68 +99,58 @@ fn explain<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Optio
     }
 }
 
-/// Whether the entry's result, which has been judged correct, shows the value of its key.
-fn reveals_value(write: Write<'_>) -> bool {
-    let ExpectedOutcome::Exactly(outcome) = &write.1.answer else { return false };
-    !is_repeated(write)
-        && matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { swapped: true })
-}
-
-fn is_repeated((index, entry): Write<'_>) -> bool {
-    entry.first != index
-}
-
 /// Returns the first repeated write that must have taken effect for the key to end up with this
 /// value.
 fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
-    // Each stack item holds the number of writes left, the value that they must produce, and the
-    // earliest re-executed write found so far.
-    let mut stack: Vec<(usize, &str, Option<Write<'a>>)> = vec![(writes.len(), value, None)];
+    let mut stack = vec![Goal { count: writes.len(), value, reexecuted: None }];
     for _ in 0..MAX_STEPS {
-        let (remaining, value, repeated_write) = stack.pop()?;
-        let Some(&write) = writes[..remaining].last() else {
-            if value.is_empty() && repeated_write.is_some() {
-                return repeated_write;
+        let goal = stack.pop()?;
+
+        // With no writes left, the key is empty. The explanation must also involve a repeat.
+        let Some(&write) = writes[..goal.count].last() else {
+            if goal.value.is_empty() && goal.reexecuted.is_some() {
+                return goal.reexecuted;
             }
             continue;
         };
 
-        let remaining = remaining - 1;
-        let repeated = is_repeated(write);
-        let executed = if repeated { Some(write) } else { repeated_write };
-        let swapped = matches!(
-            write.1.answer,
-            ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true })
-        );
-
-        match &write.1.call {
-            KvCall::Append { value: end, .. } => {
-                stack.extend(
-                    value.strip_suffix(end.as_str()).map(|before| (remaining, before, executed)),
-                );
-            }
-            KvCall::Cas { from, to, .. } if repeated || swapped => {
-                stack.extend((value == to).then_some((remaining, from.as_str(), executed)));
-            }
-            // These operations set the key regardless of its previous value.
-            KvCall::Put { .. } | KvCall::Delete { .. } => {
-                let put_value =
-                    if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
-                stack.extend(
-                    (value == put_value && executed.is_some()).then_some((0, "", executed)),
-                );
-            }
-            KvCall::Get { .. } | KvCall::Cas { .. } => {
-                stack.push((remaining, value, repeated_write))
-            }
-        }
-
-        if repeated {
-            // The server may also have recognized the retry and skipped it.
-            stack.push((remaining, value, repeated_write));
+        // Assume that the write was executed. If it is a repeat, the server may instead have
+        // recognized and skipped it. That case is pushed last, so it is tried first.
+        stack.extend(undo(write, goal));
+        if write.is_repeated() {
+            stack.push(Goal { count: goal.count - 1, ..goal });
         }
     }
     None
+}
+
+/// Returns what the earlier writes must produce if `write`, the last one of a goal, was executed.
+/// Returns `None` if it cannot have left the goal's value.
+fn undo<'a: 'v, 'v>(write: Write<'a>, goal: Goal<'a, 'v>) -> Option<Goal<'a, 'v>> {
+    let count = goal.count - 1;
+    let reexecuted = if write.is_repeated() { Some(write) } else { goal.reexecuted };
+    let has_swapped =
+        write.entry.answer == ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true });
+
+    // A put or a delete ignores the previous value, so it ends the explanation, which must involve
+    // a repeat by then.
+    let explained = reexecuted.map(|write| Goal { count: 0, value: "", reexecuted: Some(write) });
+    match &write.entry.call {
+        KvCall::Put { value, .. } if goal.value == value => explained,
+        KvCall::Delete { .. } if goal.value.is_empty() => explained,
+        KvCall::Put { .. } | KvCall::Delete { .. } => None,
+        KvCall::Append { value: suffix, .. } => {
+            Some(Goal { count, value: goal.value.strip_suffix(suffix.as_str())?, reexecuted })
+        }
+        KvCall::Cas { from, to, .. } if write.is_repeated() || has_swapped => {
+            if goal.value == to {
+                Some(Goal { count, value: from, reexecuted })
+            } else {
+                None
+            }
+        }
+        KvCall::Get { .. } | KvCall::Cas { .. } => Some(Goal { count, ..goal }),
+    }
 }
 
 /// Returns the first repeated write whose second execution alone makes this result correct.
@@ -139,18 +159,16 @@ fn explain_result<'a>(
     call: &KvCall,
     answer: &KvOutcome,
 ) -> Option<Write<'a>> {
-    let explains_result = |repeat: &Write<'a>| {
+    for repeat in writes.iter().filter(|write| write.is_repeated()).take(MAX_REPEATS) {
         let mut keys = BTreeMap::new();
-        for write in writes.iter().filter(|write| !is_repeated(**write) || write.0 == repeat.0) {
-            perform(&mut keys, &write.1.call);
+        for write in writes {
+            if !write.is_repeated() || write.index == repeat.index {
+                perform(&mut keys, &write.entry.call);
+            }
         }
-        perform(&mut keys, call) == *answer
-    };
-
-    writes
-        .iter()
-        .copied()
-        .filter(|write| is_repeated(*write))
-        .take(MAX_REPEATS)
-        .find(explains_result)
+        if perform(&mut keys, call) == *answer {
+            return Some(*repeat);
+        }
+    }
+    None
 }

@@ -165,8 +165,9 @@ impl Model {
         let digest = state_digest(&self.keys);
         let cause = describe_cause(cx, record);
 
+        // A group that serves the shard must have the correct data.
         if after.status == ShardStatus::Serving && after.digest != digest {
-            let replaces = change.statuses().0 == ShardStatus::Serving;
+            let replaces = change.old_status() == ShardStatus::Serving;
             let verb = if replaces { "overwrote" } else { "began to serve" };
             let lost = self.writes.iter().rfind(|write| write.digest_before == after.digest);
             let problem = match lost {
@@ -194,6 +195,7 @@ impl Model {
             return Some(failure.shown_by_all(lost).shown_by(record.at, "the wrong data"));
         }
 
+        // If this group had a copy, some group must still hold the correct data.
         let was_held = before?.holding.status != ShardStatus::Absent;
         if !was_held || cx.shards.holders(shard).any(|(_, copy)| copy.holding.digest == digest) {
             return None;
@@ -221,7 +223,7 @@ impl Rule for ShardData {
                 Some(EntryKind::Operation { op, call, outcome, earlier })
                     if shard_of(call.key()) == change.shard =>
                 {
-                    if change.statuses().0 != ShardStatus::Serving {
+                    if change.old_status() != ShardStatus::Serving {
                         // G1 judges this.
                         continue;
                     }

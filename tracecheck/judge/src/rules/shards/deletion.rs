@@ -31,7 +31,14 @@ shard as deleted; a new controller that skips the deletion because the shard is 
 struct Deletions {
     /// The last command that was sent to each group about each shard, unless the group has replied
     /// since.
-    unanswered: SortedMap<(Shard, GroupId), (Stamp, String)>,
+    unanswered: SortedMap<(Shard, GroupId), SentCommand>,
+}
+
+/// A ShardSend record.
+struct SentCommand {
+    at: Stamp,
+    /// The name that the student's code gave the command.
+    step: String,
 }
 
 /// Reports a group that still holds a shard of another group.
@@ -44,11 +51,12 @@ fn check_deleted(
 ) -> Option<Failure> {
     let number = layout.current.number;
     let owner = layout.current.owners[shard];
-    let mut holders = cx.shards.holders(shard);
+    let next_owner = layout.latest().owners[shard];
     let (group, copy) =
-        holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
+        cx.shards.holders(shard).find(|(group, _)| *group != owner && *group != next_owner)?;
 
-    if let Some((sent, step)) = rule.unanswered.get(&(shard, group)) {
+    // Blame the sender if its last command got no reply, and otherwise the group.
+    if let Some(SentCommand { at: sent, step }) = rule.unanswered.get(&(shard, group)) {
         let sender = sent.node;
         let failure = Failure::new(
             format!(
@@ -107,6 +115,7 @@ fn check_arrival(
 
 impl Rule for Deletions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        // Track the commands that await a reply.
         if let Event::ShardSend { to: peer, shard, what }
         | Event::ShardRecv { from: peer, shard, what } = &record.event
         {
@@ -115,22 +124,23 @@ impl Rule for Deletions {
             };
             let Some((group, _)) = cx.shards.groups().find(has_peer) else { return };
             if let Event::ShardSend { .. } = record.event {
-                self.unanswered.insert((*shard, group), (record.at, what.clone()));
+                let command = SentCommand { at: record.at, step: what.clone() };
+                self.unanswered.insert((*shard, group), command);
             } else if what != "no result" {
                 self.unanswered.remove(&(*shard, group));
             }
             return;
         }
 
+        // Once the time is up, every shard that was given away must be gone.
         if let Event::ShardsSettled {} = record.event {
             let Some(layout) = layout(cx, tally) else { return };
-            return report(
-                cx,
-                (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout, self)),
-                tally,
-            );
+            let failure =
+                (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout, self));
+            return report(cx, failure, tally);
         }
 
+        // A shard may appear only at the group that it is assigned to.
         for change in &cx.shards.transitions {
             if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {
                 let Some(layout) = layout(cx, tally) else { return };

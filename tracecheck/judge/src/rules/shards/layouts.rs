@@ -29,82 +29,90 @@ struct OneLayoutAtATime;
 
 /// Reports a layout that may not follow the old one.
 fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
-    const CAS_HINT: &str = "It should use compare-and-swap: the layout can change between any read \
-                            and the next write.";
-
-    let author = new.by;
     let before = &old.layout;
     let after = &new.layout;
-    let (old_number, new_number) = (before.latest().number, after.latest().number);
     let is_consecutive = after
         .next
         .as_ref()
         .is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
 
-    let (message, expected) = if before == after {
+    // A layout may be stored again. Otherwise, it must make the latest configuration the current
+    // one, and may begin the change to the next number.
+    if before == after || (is_consecutive && after.current == *before.latest()) {
         return None;
-    } else if !is_consecutive {
-        (
+    }
+
+    let failure = if is_consecutive {
+        describe_overwrite(old, new)
+    } else {
+        Failure::new(
             format!(
-                "{author} stored configuration {new_number} as the successor of configuration {}.",
+                "{} stored configuration {} as the successor of configuration {}.",
+                new.by,
+                after.latest().number,
                 after.current.number
             ),
             "Its number should be one higher than that of its predecessor.",
         )
-    } else if after.current == *before.latest() {
-        return None;
-    } else if after.current.number < before.current.number {
-        (
+    };
+    Some(failure.shown_by(old.at, "the earlier layout").shown_by(new.at, "replaces it"))
+}
+
+/// Describes a layout whose current configuration is not the latest one of the old layout.
+fn describe_overwrite(old: &StoredLayout, new: &StoredLayout) -> Failure {
+    const CAS_HINT: &str = "It should use compare-and-swap: the layout can change between any read \
+                            and the next write.";
+
+    let author = new.by;
+    let old_current = old.layout.current.number;
+    let new_current = new.layout.current.number;
+    let old_latest = old.layout.latest().number;
+    let new_latest = new.layout.latest().number;
+
+    if new_current < old_current {
+        Failure::new(
             format!(
-                "{author} overwrote the layout, and made configuration {} the current one again, \
-                 after {} had replaced it.",
-                after.current.number, before.current.number
+                "{author} overwrote the layout, and made configuration {new_current} the current \
+                 one again, after {old_current} had replaced it."
             ),
             CAS_HINT,
         )
-    } else if new_number < old_number {
-        (
+    } else if new_latest < old_latest {
+        Failure::new(
             format!(
-                "{author} overwrote the layout, and withdrew configuration {old_number} while its \
+                "{author} overwrote the layout, and withdrew configuration {old_latest} while its \
                  change was in progress."
             ),
             CAS_HINT,
         )
-    } else if before.next.is_some() {
-        (
+    } else if old.layout.next.is_some() {
+        Failure::new(
             format!(
-                "{author} replaced configuration {old_number}, which {} had stored, while its \
+                "{author} replaced configuration {old_latest}, which {} had stored, while its \
                  change was in progress.",
                 old.by
             ),
             "It should have completed that change first, and stored its own configuration with \
              compare-and-swap.",
         )
-    } else if new_number == old_number {
-        (
+    } else if new_latest == old_latest {
+        Failure::new(
             format!(
-                "{author} replaced configuration {old_number} with a different one that has the \
+                "{author} replaced configuration {old_latest} with a different one that has the \
                  same number."
             ),
             CAS_HINT,
         )
     } else {
-        (
+        Failure::new(
             format!(
-                "{author} made configuration {} the current one without storing it as the next one \
-                 first.",
-                after.current.number
+                "{author} made configuration {new_current} the current one without storing it as \
+                 the next one first."
             ),
             "It should store the next configuration before it moves a shard, so that others can \
              complete the change.",
         )
-    };
-
-    Some(
-        Failure::new(message, expected)
-            .shown_by(old.at, "the earlier layout")
-            .shown_by(new.at, "replaces it"),
-    )
+    }
 }
 
 /// Reports a configuration that became current although one of its shards has not arrived.

@@ -64,8 +64,8 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let current = stored.layout.current.number;
     let latest = stored.layout.latest().number;
 
-    // A controller makes one change, so the one that stored the change in progress has sent no
-    // delayed command for it.
+    // Blame the controller if it has just stored the change in progress, but sends the old number.
+    // A controller makes only one change, so this cannot be a delayed command of an earlier one.
     if from == stored.by
         && config == current
         && current < latest
@@ -77,16 +77,17 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
         ));
     }
 
+    // Otherwise, blame the group if the command's change is complete.
+    if config > current {
+        return None;
+    }
     let was_deleted =
-        cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
+        cx.shards.transitions.iter().any(|change| change.old_status() == ShardStatus::Absent);
     let hint = if was_deleted {
         " It has to keep a shard's configuration number after deleting the shard."
     } else {
         ""
     };
-    if config > current {
-        return None;
-    }
     Some(format!(
         "{group} should have ignored this outdated command: the change to configuration \
          {config} is complete.{hint}"
@@ -100,16 +101,33 @@ fn expected_if_stray(cx: &Context, record: &Record) -> Option<String> {
         return None;
     };
     let stored = cx.shards.layout.as_ref()?;
+    if let Some(expected) = expected_if_outdated(cx, record) {
+        return Some(expected);
+    }
 
-    expected_if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
-        format!("{from} should move shards only after their configuration has been stored, and \
-                 {config} has not been.")
+    let current = &stored.layout.current;
+    let latest = stored.layout.latest();
+    let reached_new_owner = cx.shards.transitions.iter().any(|change| {
+        current.owners[change.shard] != change.group && latest.owners[change.shard] == change.group
+    });
+
+    Some(if config > latest.number {
+        format!(
+            "{from} should move shards only after their configuration has been stored, and \
+             {config} has not been."
+        )
     } else if from.server().is_none() && from != stored.by {
-        format!("{from} should make only the moves of the configuration {config} that {} stored, not of its own.", stored.by)
-    } else if cx.shards.transitions.iter().any(|change| stored.layout.current.owners[change.shard] != change.group && stored.layout.latest().owners[change.shard] == change.group) {
+        format!(
+            "{from} should make only the moves of the configuration {config} that {} stored, not \
+             of its own.",
+            stored.by
+        )
+    } else if reached_new_owner {
         format!("{from} should have sent this command to the shard's old owner.")
     } else {
-        format!("{from} should move a shard only if its owner changes, and only from the old owner \
-                 to the new one.")
-    }))
+        format!(
+            "{from} should move a shard only if its owner changes, and only from the old owner to \
+             the new one."
+        )
+    })
 }

@@ -104,13 +104,9 @@ impl Rule for Agreement {
         let (index, shards, verb) = match &record.event {
             Event::ShardState { index, shard, holding } => {
                 let difference = compare(cx, group, *index, *shard, *holding);
-                return report(
-                    cx,
-                    difference.map(|difference| {
-                        divergence_failure(cx, record, server, *index, &difference)
-                    }),
-                    tally,
-                );
+                let failure = difference
+                    .map(|difference| divergence_failure(cx, record, server, *index, &difference));
+                return report(cx, failure, tally);
             }
             Event::ShardsSaved { index, shards } => (*index, shards, "created"),
             Event::ShardsRestored { index, shards } => (*index, shards, "restored"),

@@ -148,21 +148,23 @@ fn check_owner(
     let Transition { group, shard, before, .. } = *change;
     let is_staying = layout.current.owners[shard] == group;
 
-    let description = match (change.statuses(), cx.shards.entry(record).map(|entry| &entry.kind)) {
-        (
-            (_, ShardStatus::Serving),
-            Some(EntryKind::Operation { op, call, outcome: KvOutcome::Failed {}, .. }),
-        ) if is_staying && shard_of(call.key()) == shard => {
-            format!("refused {} on shard {shard}", describe_operation(*op, call))
+    // Look for a sign that the owner does not serve the shard.
+    let description = if change.after.status == ShardStatus::Serving {
+        // It answers gets, but may have refused a write.
+        let EntryKind::Operation { op, call, outcome, .. } = &cx.shards.entry(record)?.kind else {
+            return None;
+        };
+        let is_refusal = *outcome == (KvOutcome::Failed {}) && shard_of(call.key()) == shard;
+        if !is_refusal || !is_staying {
+            return None;
         }
-        ((_, ShardStatus::Serving), _) => return None,
-        ((ShardStatus::Serving, _), _) => {
-            format!("stopped serving shard {shard} {}", describe_cause(cx, record))
-        }
-        _ if before.is_none() && is_staying => {
-            format!("refuses gets for shard {shard} from the start")
-        }
-        _ => return None,
+        format!("refused {} on shard {shard}", describe_operation(*op, call))
+    } else if change.old_status() == ShardStatus::Serving {
+        format!("stopped serving shard {shard} {}", describe_cause(cx, record))
+    } else if before.is_none() && is_staying {
+        format!("refuses gets for shard {shard} from the start")
+    } else {
+        return None;
     };
 
     let expected =
