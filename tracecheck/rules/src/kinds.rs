@@ -31,11 +31,14 @@ pub(crate) enum Kind {
     Function(Option<String>),
 }
 
+/// Every `trigger` event needs a `result` event.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Liveness {
     pub(crate) trigger: Pattern,
     pub(crate) result: Pattern,
+    /// Whether the result must come after the trigger.
     pub(crate) later: bool,
+    /// Whether every server must record the result, as opposed to any node.
     pub(crate) everywhere: bool,
 }
 
@@ -59,6 +62,7 @@ impl Kind {
 }
 
 impl Definition {
+    /// Checks that an `a` happened before every `b` with the same key.
     pub(crate) fn only_after(&self, trace: &Trace<'_>, b: &Pattern, a: &Pattern) -> Judgement {
         let events = b.select(trace, &self.per)?;
         let causes = a.group(trace, &self.per)?;
@@ -101,10 +105,13 @@ impl Definition {
         )))
     }
 
+    /// Checks that no two matching events have the same key.
     pub(crate) fn at_most_once(&self, trace: &Trace<'_>, pattern: &Pattern) -> Judgement {
         let mut seen = BTreeMap::new();
         for (key, event) in pattern.select(trace, &self.per)? {
-            let Some(first) = seen.insert(key, event) else { continue };
+            let earlier = seen.insert(key, event);
+            let Some(first) = earlier else { continue };
+
             let subject =
                 if first.node == event.node { "it".to_owned() } else { first.node.to_string() };
             let description = self.describe(event, pattern);
@@ -115,9 +122,12 @@ impl Definition {
         Ok(seen.len())
     }
 
+    /// Checks that no key has both an `a` and a `b`.
     pub(crate) fn never_both(&self, trace: &Trace<'_>, a: &Pattern, b: &Pattern) -> Judgement {
         let events = a.select(trace, &self.per)?;
         let others = b.group(trace, &self.per)?;
+
+        // Report the pair that is complete first.
         let conflicts = events.iter().filter_map(|(key, event)| Some((event, others.get(key)?[0])));
         let first = conflicts.min_by_key(|(event, other)| event.position.max(other.position));
         if let Some((event, other)) = first {
@@ -125,12 +135,17 @@ impl Definition {
             let violation = Violation::new(message).shown_by(event, "one outcome");
             return Err(violation.shown_by(other, "the other"));
         }
-        // A misspelled name must not look like a rule that holds. Without a key, only one of the
-        // two can occur.
-        let (events, others) = (events.len(), others.len());
-        Ok(if self.per.is_empty() { events.max(others) } else { events.min(others) })
+
+        // Count the rarer of the two, so that a misspelled name does not look like a rule that
+        // holds. Without a key, only one of them can occur, so count that one.
+        if self.per.is_empty() {
+            Ok(events.len().max(others.len()))
+        } else {
+            Ok(events.len().min(others.len()))
+        }
     }
 
+    /// Checks that every trigger has its result, unless it is excused.
     pub(crate) fn liveness(&self, trace: &Trace<'_>, kind: &Liveness) -> Judgement {
         let mut events = kind.trigger.select(trace, &self.per)?;
         let results = kind.result.group(trace, &self.per)?;
@@ -154,7 +169,7 @@ impl Definition {
         let mut in_time =
             results.iter().rev().take_while(|result| !later || result.position > event.position);
 
-        // Find out who owes the result.
+        // Return if the result occurred. Otherwise, find out who should have recorded it.
         let (subject, hint) = if *everywhere {
             let mut servers = trace.servers.iter().filter(|server| !trace.is_gone(**server));
             let lacking = servers
@@ -169,6 +184,7 @@ impl Definition {
             ("no node".to_owned(), None)
         };
 
+        // A result that is missing from an incomplete run might still have followed.
         let description = self.describe(event, trigger);
         let when = if *later { " after that" } else { "" };
         let fact = format!("{description}, but {subject} recorded {result}{when}");

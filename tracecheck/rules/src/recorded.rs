@@ -47,6 +47,8 @@ pub fn judge(
 ) -> Vec<(&'static RuleInfo, Verdict)> {
     let trace = Trace::new(records, servers);
     let is_real = records.first().is_some_and(is_from_real_cluster);
+
+    // Collect the rules. The trace need not carry any if the program has its own.
     let carried = match carried_rules(records, is_real) {
         Ok(carried) => carried,
         Err(_) if !own.is_empty() => Vec::new(),
@@ -59,39 +61,14 @@ pub fn judge(
     };
     let is_new = |new: &Definition| own.iter().all(|rule| rule.definition.name != new.name);
     let carried: Vec<Rule> = carried.into_iter().filter(is_new).map(Rule::new).collect();
-    let absent = servers.iter().find(|server| {
-        is_real && records.iter().all(|record| record.at.node != Node::Server(**server))
-    });
 
-    let judge = |rule: &'static Rule| {
-        let (info, verdict) = catch_unwind(AssertUnwindSafe(|| rule.verdict(&trace)))
-            .unwrap_or_else(|_| (&rule.info, Verdict::Unknown("its function panicked".to_owned())));
-        let reason = match (&rule.definition.kind, &verdict, trace.missing_record, absent) {
-            (Kind::Function(package), ..) if rule.function.is_none() => match package {
-                Some(name) => {
-                    format!("it is a Rust function: cargo run -p {name} -- check {files}")
-                }
-                None => "it is a Rust function that only the project's tests contain".to_owned(),
-            },
-            // No missing record could disprove these.
-            (Kind::AtMostOnce(_) | Kind::NeverBoth(..), Verdict::Fail(_), ..) => {
-                return (info, verdict);
-            }
-            (.., Some(at), _) => format!(
-                "records of {} are missing, such as {at}. Pass all files of the run, with --merge",
-                at.node
-            ),
-            (_, Verdict::Pass(_) | Verdict::Vacuous, _, Some(server)) => {
-                format!("there is no trace of {server}. Start every server, and pass all files")
-            }
-            (_, Verdict::Vacuous, ..) if is_real && is_suspicious(rule, &trace) => {
-                format!("it checked nothing. {}", info.explanation)
-            }
-            _ => return (info, verdict),
-        };
-        (info, Verdict::Unknown(escape_control(&reason)))
-    };
-    let mut verdicts: Vec<_> = own.iter().chain(&*carried.leak()).map(judge).collect();
+    // Judge each of them. Verdicts refer to their rules with `'static`, hence the leak.
+    let untraced_server = if is_real { find_untraced_server(records, servers) } else { None };
+    let run = Run { trace, is_real, untraced_server, files };
+    let mut verdicts: Vec<_> =
+        own.iter().chain(&*carried.leak()).map(|rule| run.judge(rule)).collect();
+
+    // A real run in which no rule had anything to check must not count as a pass.
     if is_real && verdicts.iter().all(|(_, verdict)| *verdict == Verdict::Vacuous) {
         for (info, verdict) in &mut verdicts {
             *verdict = Verdict::Unknown(format!("it checked nothing. {}", info.explanation));
@@ -100,15 +77,89 @@ pub fn judge(
     verdicts
 }
 
+/// Returns the first server that has no records.
+fn find_untraced_server(records: &[Record], servers: &[Server]) -> Option<Server> {
+    let mut servers = servers.iter().copied();
+    servers.find(|server| records.iter().all(|record| record.at.node != Node::Server(*server)))
+}
+
+/// A run that was read from files.
+struct Run<'a> {
+    trace: Trace<'a>,
+    is_real: bool,
+    /// A server of a real run that has no records.
+    untraced_server: Option<Server>,
+    /// The files, as a command line names them.
+    files: &'a str,
+}
+
+impl Run<'_> {
+    /// Judges one rule. The verdict is unknown if the rule panics or there is reason to doubt it.
+    fn judge(&self, rule: &'static Rule) -> (&'static RuleInfo, Verdict) {
+        let (info, verdict) = catch_unwind(AssertUnwindSafe(|| rule.verdict(&self.trace)))
+            .unwrap_or_else(|_| (&rule.info, Verdict::Unknown("its function panicked".to_owned())));
+        match self.find_doubt(rule, info, &verdict) {
+            Some(reason) => (info, Verdict::Unknown(escape_control(&reason))),
+            None => (info, verdict),
+        }
+    }
+
+    /// Returns the reason why a verdict cannot be trusted, if there is one.
+    fn find_doubt(&self, rule: &Rule, info: &RuleInfo, verdict: &Verdict) -> Option<String> {
+        // A trace carries only the name of a function, not its code.
+        let kind = &rule.definition.kind;
+        if let Kind::Function(package) = kind
+            && rule.function.is_none()
+        {
+            return Some(match package {
+                Some(name) => {
+                    format!("it is a Rust function: cargo run -p {name} -- check {}", self.files)
+                }
+                None => "it is a Rust function that only the project's tests contain".to_owned(),
+            });
+        }
+
+        // Two events that must not both occur are a violation, whatever else is missing.
+        let forbids_pair = matches!(kind, Kind::AtMostOnce(_) | Kind::NeverBoth(..));
+        if forbids_pair && matches!(verdict, Verdict::Fail(_)) {
+            return None;
+        }
+
+        // Any other verdict needs all records.
+        if let Some(at) = self.trace.missing_record {
+            return Some(format!(
+                "records of {} are missing, such as {at}. Pass all files of the run, with --merge",
+                at.node
+            ));
+        }
+        if let Some(server) = self.untraced_server
+            && matches!(verdict, Verdict::Pass(_) | Verdict::Vacuous)
+        {
+            return Some(format!(
+                "there is no trace of {server}. Start every server, and pass all files"
+            ));
+        }
+
+        if *verdict == Verdict::Vacuous && self.is_real && is_suspicious(rule, &self.trace) {
+            return Some(format!("it checked nothing. {}", info.explanation));
+        }
+        None
+    }
+}
+
 /// Whether a rule that checked nothing may be misspelled, or may wait for a complete run.
 fn is_suspicious(rule: &Rule, trace: &Trace<'_>) -> bool {
-    let missing = || trace.find_missing_event(|| rule.judge(trace)).1;
-    rule.function.is_some() || missing().is_some_and(|missing| missing.has_similar)
+    if rule.function.is_some() {
+        return true;
+    }
+    let (_, missing) = trace.find_missing_event(|| rule.judge(trace));
+    missing.is_some_and(|missing| missing.has_similar)
 }
 
 /// Returns the rules on which all processes agree. A simulated run from before traces carried rules
 /// has none, and records the test's verdict instead.
 fn carried_rules(records: &[Record], is_real: bool) -> Result<Vec<Definition>, String> {
+    // Collect the rules of each process. Every process of a real run counts, even one without any.
     let mut processes = BTreeMap::new();
     for Record { at, event, .. } in records {
         if let Some(KitEvent::Rules { rules }) = KitEvent::decode(event) {
@@ -117,13 +168,20 @@ fn carried_rules(records: &[Record], is_real: bool) -> Result<Vec<Definition>, S
             processes.entry((at.node, at.inc)).or_default();
         }
     }
-    let Some(((node, inc), first)) = processes.pop_first() else { return Ok(Vec::new()) };
-    if let Some(((other, other_inc), _)) = processes.iter().find(|(_, rules)| **rules != first) {
+
+    // They must all be the same.
+    let Some(((node, inc), rules)) = processes.pop_first() else { return Ok(Vec::new()) };
+    if let Some(((other, other_inc), _)) = processes.iter().find(|(_, other)| **other != rules) {
         return Err(format!("{node}-{inc} and {other}-{other_inc} carry different rules"));
     }
-    let rules = first.map_or(Ok(Vec::new()), serde_json::from_value);
-    match rules {
-        Ok(rules) if is_real && rules.is_empty() => Err("the trace carries no rules".to_owned()),
-        rules => rules.map_err(|error| format!("cannot read the trace's rules: {error}")),
+
+    let definitions: Vec<Definition> = match rules {
+        Some(json) => serde_json::from_value(json)
+            .map_err(|error| format!("cannot read the trace's rules: {error}"))?,
+        None => Vec::new(),
+    };
+    if is_real && definitions.is_empty() {
+        return Err("the trace carries no rules".to_owned());
     }
+    Ok(definitions)
 }

@@ -113,10 +113,11 @@ impl RuleBuilder {
         self,
         check: impl Fn(&Trace<'_>) -> Result<usize, Violation> + Send + Sync + 'static,
     ) -> Rule {
-        // `cargo labs new` names a package after its directory.
+        // Find the package whose program contains the function: the directory above `src`, after
+        // which `cargo labs new` names it. No program contains a function in `tests`.
         let mut path = self.file.rsplit(['/', '\\']);
         let folder = path.find(|part| ["src", "tests"].contains(part));
-        let package = path.next().filter(|_| folder == Some("src")).map(str::to_owned);
+        let package = if folder == Some("src") { path.next().map(str::to_owned) } else { None };
         Rule { function: Some(Box::new(check)), ..self.build(Kind::Function(package)) }
     }
 
@@ -181,13 +182,18 @@ impl Rule {
         let (judgement, missing) = trace.find_missing_event(|| self.judge(trace));
         let info = &self.info;
         let Some(missing) = missing else { return (info, trace.verdict(info, judgement)) };
-        // These kinds can hold without the event, so other seeds would hide the typo.
-        let can_hide = match self.definition.kind {
+
+        // The rule names an event that never occurred. If that is certainly a typo, and the rule
+        // can hold without the event, report it now: no other seed would reveal it.
+        let holds_without_event = match self.definition.kind {
             Kind::NeverBoth(..) => self.definition.per.is_empty(),
             _ => self.function.is_some(),
         };
         let judgement = match judgement {
-            Ok(_) if can_hide && missing.is_certain => Err(Violation::undecided(missing.hint)),
+            Ok(_) if holds_without_event && missing.is_certain => {
+                Err(Violation::undecided(missing.hint))
+            }
+            // The rule may have checked nothing, so put the hint into its description.
             Ok(count) if count == 0 || missing.has_similar => {
                 let requirement = if self.function.is_some() { "" } else { info.explanation };
                 let text = escape_control(format!("{requirement} {}", missing.hint).trim_start());
@@ -215,21 +221,31 @@ impl Rule {
         Ok(())
     }
 
+    /// Adds context to a violation: the events before its last witness that have the same key.
     fn add_related(&self, trace: &Trace<'_>, mut violation: Violation) -> Violation {
         let is_witness =
             |event: &Event| violation.witnesses.iter().any(|witness| witness.at == event.at);
         let Some(last) = trace.events.iter().rposition(is_witness) else { return violation };
         let fields = self.definition.key_without_node(&trace.events[last]);
-        let key = trace.events[last].key(&fields).ok().filter(|key| !key.is_empty());
-        let is_related = |event: &&Event| {
-            let has_fields = fields.iter().all(|field| event.fields.contains_key(field));
-            key.is_some() && has_fields && event.key(&fields).ok() == key && !is_witness(event)
-        };
-        let related: Vec<&Event> =
-            trace.events[..last].iter().rev().filter(is_related).take(MAX_RELATED).collect();
-        for event in related {
-            violation = violation.shown_by(event, "");
+
+        // Without a key, every event would be related, so show none.
+        if let Ok(key) = trace.events[last].key(&fields)
+            && !key.is_empty()
+        {
+            let is_related = |event: &&Event| {
+                let has_fields = fields.iter().all(|field| event.fields.contains_key(field));
+                has_fields
+                    && event.key(&fields).is_ok_and(|other| other == key)
+                    && !is_witness(event)
+            };
+            let related: Vec<&Event> =
+                trace.events[..last].iter().rev().filter(is_related).take(MAX_RELATED).collect();
+            for event in related {
+                violation = violation.shown_by(event, "");
+            }
         }
+
+        // Point out a key that may have been meant to name the recording node.
         if fields.iter().any(|field| field == "node") {
             violation.hint = Some(format!(
                 "`node` is a field of your event here. For the node that recorded it, write \

@@ -21,9 +21,12 @@ fn simplify(name: &str) -> String {
 
 /// Returns the edit distance between two simplified names, if a typo can explain it.
 fn typo_distance(name: &str, other: &str) -> Option<usize> {
+    // Different digits are never a typo.
     if !name.matches(char::is_numeric).eq(other.matches(char::is_numeric)) {
         return None;
     }
+
+    // Allow more edits in longer names, especially if they begin alike.
     let limit = match name.len().max(other.len()) {
         0..4 => 0,
         6.. if name.starts_with(other) || other.starts_with(name) => 3,
@@ -31,7 +34,7 @@ fn typo_distance(name: &str, other: &str) -> Option<usize> {
         _ => 1,
     };
     let distance = strsim::damerau_levenshtein(name, other);
-    (distance <= limit).then_some(distance)
+    if distance <= limit { Some(distance) } else { None }
 }
 
 /// Whether two similar names can hardly both be meant, unlike `Prepare` and `Prepared`, or

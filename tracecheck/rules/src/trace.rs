@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tracecheck_judge::order::{Order, StampError};
+use tracecheck_judge::order::{Admission, Order, StampError};
 use tracecheck_judge::wording::escape_control;
 use tracecheck_judge::{RuleInfo, Verdict, Witness};
 use tracecheck_schema::{self as schema, Action, Fields, KitEvent, Node, Record, Server, Stamp};
@@ -78,8 +78,11 @@ impl Event {
 
 /// An event that a rule looked for, but that no node recorded.
 pub(crate) struct MissingEvent {
+    /// Names the event, and suggests what may have been meant.
     pub(crate) hint: String,
+    /// Whether a recorded event that the rule does not use has a similar name.
     pub(crate) has_similar: bool,
+    /// Whether the two names are so close that the difference must be a typo.
     pub(crate) is_certain: bool,
 }
 
@@ -105,61 +108,72 @@ pub struct Trace<'a> {
     pub checked_models: Mutex<BTreeSet<&'static str>>,
 }
 
+/// Returns a record that must exist, but had not been admitted when the record `at` was.
+fn find_missing_record(at: Stamp, admission: Admission) -> Option<Stamp> {
+    match admission.oddity {
+        Some(StampError::Gap { after }) => Some(Stamp { seq: after + 1, ..at }),
+        Some(StampError::MissingIncarnation { after }) => {
+            Some(Stamp { inc: after + 1, seq: 1, ..at })
+        }
+        _ => admission.missing,
+    }
+}
+
+/// Returns the fields that a span passes on to the events and spans within it.
+fn inherited_fields(spans: &BTreeMap<Stamp, Fields>, span: Option<Stamp>) -> Fields {
+    span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default()
+}
+
 impl<'a> Trace<'a> {
     /// Collects the events of a run.
     #[doc(hidden)]
     pub fn new(records: &'a [Record], servers: &'a [Server]) -> Trace<'a> {
-        let (mut is_complete, mut gone, mut missing_record) = (false, BTreeSet::new(), None);
-        let mut order = Order::new();
-        let mut events = Vec::new();
+        let mut trace = Trace {
+            records,
+            servers,
+            events: Vec::new(),
+            is_complete: false,
+            order: Order::new(),
+            gone: BTreeSet::new(),
+            missing_record: None,
+            lookups: Mutex::default(),
+            checked_models: Mutex::default(),
+        };
+
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
-        for (position, Record { at, cause, event, .. }) in records.iter().enumerate() {
-            let admission = order.admit(*at, *cause);
-            missing_record = missing_record.or(match admission.oddity {
-                Some(StampError::Gap { after }) => Some(Stamp { seq: after + 1, ..*at }),
-                Some(StampError::MissingIncarnation { after }) => {
-                    Some(Stamp { inc: after + 1, seq: 1, ..*at })
-                }
-                _ => admission.missing,
-            });
-            let fields_of = |span: &Option<Stamp>| {
-                span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default()
-            };
+        for (position, &Record { at, cause, ref event, .. }) in records.iter().enumerate() {
+            let admission = trace.order.admit(at, cause);
+            trace.missing_record = trace.missing_record.or(find_missing_record(at, admission));
+
             match event {
                 schema::Event::SpanStart { fields, parent, .. } => {
-                    let fields = fields_of(parent).into_iter().chain(fields.clone()).collect();
-                    spans.insert(*at, fields);
+                    let mut all_fields = inherited_fields(&spans, *parent);
+                    all_fields.extend(fields.clone());
+                    spans.insert(at, all_fields);
                 }
+                // The kit's own events describe the run. Rules do not see them.
                 schema::Event::Logged { name, .. } if KitEvent::is_reserved(name) => {
                     match KitEvent::decode(event) {
-                        Some(KitEvent::Settled) => is_complete = true,
-                        Some(KitEvent::Gone { server }) => gone.extend([server]),
+                        Some(KitEvent::Settled) => trace.is_complete = true,
+                        Some(KitEvent::Gone { server }) => {
+                            trace.gone.insert(server);
+                        }
                         _ => {}
                     }
                 }
-                schema::Event::Logged { name, fields, span } => {
-                    // A caller's span must not hide the recording node.
-                    let node = [("node".to_owned(), at.node.to_string().into())];
-                    let fields =
-                        fields_of(span).into_iter().chain(node).chain(fields.clone()).collect();
+                // Set `node` after the spans' fields, so that a caller's span cannot hide the
+                // recording node. Only the event's own field of that name does.
+                schema::Event::Logged { name, fields: own_fields, span } => {
+                    let mut fields = inherited_fields(&spans, *span);
+                    fields.insert("node".to_owned(), at.node.to_string().into());
+                    fields.extend(own_fields.clone());
                     let name = name.clone();
-                    events.push(Event { name, node: at.node, fields, at: *at, position });
+                    trace.events.push(Event { name, node: at.node, fields, at, position });
                 }
                 _ => {}
             }
         }
-        let (lookups, checked_models) = Default::default();
-        Trace {
-            records,
-            servers,
-            events,
-            is_complete,
-            order,
-            gone,
-            missing_record,
-            lookups,
-            checked_models,
-        }
+        trace
     }
 
     /// Returns the same run with only some of its events.
@@ -212,6 +226,8 @@ impl<'a> Trace<'a> {
     ) -> (T, Option<MissingEvent>) {
         self.lookups().clear();
         let result = rule();
+
+        // Compare each name that was looked up in vain with those that the rule did not ask for.
         let lookups = self.lookups();
         let known: BTreeSet<&str> = self.events.iter().map(|event| event.name.as_str()).collect();
         let unused = known.iter().copied().filter(|name| !lookups.contains(*name)).collect();
@@ -227,6 +243,8 @@ impl<'a> Trace<'a> {
                 is_certain: other.is_some_and(|other| is_slip(name, other)),
             }
         });
+
+        // Prefer a certain typo to a similar name, and that to no suggestion.
         (result, missing.min_by_key(|missing| (!missing.is_certain, !missing.has_similar)))
     }
 
@@ -248,23 +266,25 @@ impl<'a> Trace<'a> {
         let sentence = escape_control(&message);
         let expected = hint.map(|hint| escape_control(&hint));
         if is_undecided {
-            return Verdict::Unknown(
-                expected.into_iter().fold(sentence, |text, hint| text + " " + &hint),
-            );
+            return Verdict::Unknown(match expected {
+                Some(hint) => format!("{sentence} {hint}"),
+                None => sentence,
+            });
         }
+
+        // Show the witnesses in the order of the trace.
         witnesses.sort_by_cached_key(|witness| {
             self.records.iter().position(|record| record.at == witness.at)
         });
         for witness in &mut witnesses {
             witness.note = escape_control(&witness.note);
         }
-        let loses_data = false;
         Verdict::Fail(tracecheck_judge::Violation {
             rule,
             sentence,
             witnesses,
             expected,
-            loses_data,
+            loses_data: false,
         })
     }
 }

@@ -52,7 +52,7 @@ fn unquote_once(text: &str, quote: char) -> Option<String> {
     }
 
     let is_character = plain.parse().is_ok_and(|only: char| format!("{only:?}") == text);
-    (is_character || format!("{plain:?}") == text).then_some(plain)
+    if is_character || format!("{plain:?}") == text { Some(plain) } else { None }
 }
 
 /// Reads the rest of an escape sequence, after its backslash.

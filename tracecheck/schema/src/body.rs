@@ -12,10 +12,15 @@ use std::fmt;
 
 /// Returns the bytes of a field's name in JSON, given its name in Rust.
 fn camel_case(name: &str) -> impl Iterator<Item = u8> {
-    let mut starts_word = false;
+    let mut follows_underscore = false;
     name.bytes().filter_map(move |byte| {
-        let is_capital = std::mem::replace(&mut starts_word, byte == b'_');
-        (!starts_word).then(|| if is_capital { byte.to_ascii_uppercase() } else { byte })
+        let starts_word = follows_underscore;
+        follows_underscore = byte == b'_';
+        match byte {
+            b'_' => None,
+            _ if starts_word => Some(byte.to_ascii_uppercase()),
+            _ => Some(byte),
+        }
     })
 }
 
@@ -61,24 +66,28 @@ impl<'a> Fields<'a> {
     /// Parses a field. A missing field counts as `null`, which only optional fields accept.
     #[inline(never)]
     pub(crate) fn get<T: DeserializeOwned>(&mut self, name: &str) -> Result<T> {
-        let value = self.take(name);
-        serde_json::from_str(value.unwrap_or("null"))
-            .map_err(|error| field_error(name, value.and(Some(error))))
+        match self.take(name) {
+            Some(json) => serde_json::from_str(json).map_err(|error| invalid_field(name, &error)),
+            None => serde_json::from_str("null").map_err(|_| missing_field(name)),
+        }
     }
 
     /// Removes a field, so that the next one is usually the first that is compared.
     fn take(&mut self, name: &str) -> Option<&'a str> {
         let index = self.0.iter().position(|(Key(key), _)| camel_case(name).eq(key.bytes()))?;
-        Some(self.0.remove(index).1.get())
+        let (_, value) = self.0.remove(index);
+        Some(value.get())
     }
 }
 
 #[cold]
-fn field_error(name: &str, cause: Option<Error>) -> Error {
-    Error::custom(match cause {
-        Some(cause) => format!("invalid field {}: {cause}", quoted(name)),
-        None => format!("missing field {}", quoted(name)),
-    })
+fn invalid_field(name: &str, cause: &Error) -> Error {
+    Error::custom(format!("invalid field {}: {cause}", quoted(name)))
+}
+
+#[cold]
+fn missing_field(name: &str) -> Error {
+    Error::custom(format!("missing field {}", quoted(name)))
 }
 
 #[derive(Deserialize)]

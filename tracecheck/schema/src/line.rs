@@ -93,26 +93,30 @@ pub fn write_record(record: &Record, out: &mut Vec<u8>) {
     let action = event.action();
     let trace = action.trace().name();
     let name = action.name();
+
     write!(
         out,
         "{{\"node\":\"{node}\",\"inc\":{inc},\"seq\":{seq},\"t_ns\":{t_ns},\"trace\":\"{trace}\",\"action\":\"{name}\",\"body\":"
     )
     .expect("writing to memory cannot fail");
     event.write_body(out).expect("an event can be serialized into memory");
-    let mut write_field = |name: &[u8], value: &dyn Fn(&mut Vec<u8>) -> serde_json::Result<()>| {
-        out.extend_from_slice(name);
-        value(out).expect("a record can be serialized into memory");
-    };
+
+    // Omit the optional fields that are not set.
     if let Some(state) = state {
-        write_field(b",\"state\":", &|out| serde_json::to_writer(out, state));
+        write_field(out, b",\"state\":", state);
     }
     if let Some(cause) = cause {
-        write_field(b",\"cause\":", &|out| serde_json::to_writer(out, cause));
+        write_field(out, b",\"cause\":", cause);
     }
     if let Some(clock) = clock {
-        write_field(b",\"vc\":", &|out| serde_json::to_writer(out, &Clock(clock.clone())));
+        write_field(out, b",\"vc\":", &Clock(clock.clone()));
     }
     out.extend_from_slice(b"}\n");
+}
+
+fn write_field(out: &mut Vec<u8>, prefix: &[u8], value: &impl Serialize) {
+    out.extend_from_slice(prefix);
+    serde_json::to_writer(out, value).expect("a record can be serialized into memory");
 }
 
 /// Reads the list of events that a header says its recorder writes. Returns `None` if it has none.
@@ -145,21 +149,30 @@ fn explain(error: serde_json::Error) -> LineError {
 
 /// Reads one line: the header if it is the `is_first` line of the file, otherwise a record.
 pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
-    if is_first {
-        #[derive(Deserialize)]
-        struct Version {
-            schema: u32,
-        }
-        let Version { schema } = serde_json::from_str(line).map_err(explain)?;
-        if schema != SCHEMA {
-            return Err(LineError::OtherVersion(schema));
-        }
-        return serde_json::from_str(line).map(Line::Header).map_err(explain);
+    if is_first { read_header(line).map(Line::Header) } else { read_record(line).map(Line::Record) }
+}
+
+fn read_header(line: &str) -> Result<Header, LineError> {
+    #[derive(Deserialize)]
+    struct Version {
+        schema: u32,
     }
+
+    // Check the version first, because another version's header may have other fields.
+    let Version { schema } = serde_json::from_str(line).map_err(explain)?;
+    if schema != SCHEMA {
+        return Err(LineError::OtherVersion(schema));
+    }
+    serde_json::from_str(line).map_err(explain)
+}
+
+fn read_record(line: &str) -> Result<Record, LineError> {
     let Fields { node, inc, seq, t_ns, trace, action, body, state, cause, vc } =
         serde_json::from_str(line).map_err(explain)?;
     let action =
         Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
+
+    // The trace family is optional, but must be the action's if it is given.
     if action.trace().name() != trace && !trace.is_empty() {
         return Err(LineError::NotARecord(format!(
             "{} belongs to {}, not to {trace}",
@@ -167,7 +180,8 @@ pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
             action.trace().name()
         )));
     }
+
     let event = Event::read_body(action, body).map_err(explain)?;
     let clock = vc.map(|Clock(clock)| clock);
-    Ok(Line::Record(Record { at: Stamp { node, inc, seq }, t_ns, event, state, cause, clock }))
+    Ok(Record { at: Stamp { node, inc, seq }, t_ns, event, state, cause, clock })
 }

@@ -78,7 +78,6 @@ impl Record {
     }
 }
 
-/// A record is not an error, but `tracing` can only carry typed values as errors.
 // Not derived: a derived `eq` would be compiled into the test harness, which is not optimised and
 // compares whole runs.
 impl PartialEq for Record {
@@ -89,6 +88,7 @@ impl PartialEq for Record {
     }
 }
 
+/// A record is not an error, but `tracing` can only carry typed values as errors.
 impl std::error::Error for Record {}
 
 impl fmt::Display for Record {

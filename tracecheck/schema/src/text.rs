@@ -59,6 +59,36 @@ enum State<R> {
     Other(Converted<Input<R>>),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Encoding {
+    Utf8,
+    Utf16(ByteOrder),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ByteOrder {
+    LittleEndian,
+    BigEndian,
+}
+
+impl ByteOrder {
+    /// Reads a UTF-16 code unit from the first two bytes.
+    fn read_unit(self, bytes: &[u8]) -> u16 {
+        let pair = [bytes[0], bytes[1]];
+        match self {
+            ByteOrder::LittleEndian => u16::from_le_bytes(pair),
+            ByteOrder::BigEndian => u16::from_be_bytes(pair),
+        }
+    }
+}
+
+/// The code units that form the first half of a UTF-16 surrogate pair.
+const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
+/// The first byte of a UTF-8 character of two bytes. It is invalid at the end of a text.
+const UTF8_LEAD_BYTE: u8 = 0xc3;
+/// A byte that never occurs in UTF-8.
+const INVALID_UTF8_BYTE: u8 = 0xff;
+
 /// The number of leading bytes used to detect the encoding and the line endings.
 const SNIFF_BYTES: u64 = 4096;
 
@@ -72,34 +102,36 @@ impl<R: BufRead> Text<R> {
     fn begin(mut input: R) -> io::Result<State<R>> {
         let mut prefix = Vec::new();
         (&mut input).take(SNIFF_BYTES).read_to_end(&mut prefix)?;
-        let (bom_len, big_endian) = match prefix[..] {
-            [0xef, 0xbb, 0xbf, ..] => (3, None),
-            [0xff, 0xfe, ..] => (2, Some(false)),
-            [0xfe, 0xff, ..] => (2, Some(true)),
-            [byte, 0, ..] if byte != 0 => (0, Some(false)),
-            [0, byte, ..] if byte != 0 => (0, Some(true)),
-            _ => (0, None),
+
+        // Look for a byte-order mark, or else for a zero byte in the first character.
+        let (bom_len, encoding) = match prefix[..] {
+            [0xef, 0xbb, 0xbf, ..] => (3, Encoding::Utf8),
+            [0xff, 0xfe, ..] => (2, Encoding::Utf16(ByteOrder::LittleEndian)),
+            [0xfe, 0xff, ..] => (2, Encoding::Utf16(ByteOrder::BigEndian)),
+            [byte, 0, ..] if byte != 0 => (0, Encoding::Utf16(ByteOrder::LittleEndian)),
+            [0, byte, ..] if byte != 0 => (0, Encoding::Utf16(ByteOrder::BigEndian)),
+            _ => (0, Encoding::Utf8),
         };
         prefix.drain(..bom_len);
+
+        // Detect classic Mac OS line endings, which some programs still use. Ignore a `\r` at the
+        // very end of the prefix, because a `\n` may follow it.
         let bytes: Vec<u8> = prefix.iter().copied().filter(|byte| *byte != 0).collect();
-        // Some programs still use classic Mac OS line endings.
         let has_cr_endings =
             !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
+
         let input = Cursor::new(prefix).chain(input);
-        Ok(if big_endian.is_none() && !has_cr_endings {
-            State::Utf8(input)
-        } else {
-            let undecoded = Vec::new();
-            let text = Vec::new();
-            State::Other(Converted {
-                input,
-                big_endian,
-                has_cr_endings,
-                undecoded,
-                text,
-                consumed: 0,
-            })
-        })
+        if encoding == Encoding::Utf8 && !has_cr_endings {
+            return Ok(State::Utf8(input));
+        }
+        Ok(State::Other(Converted {
+            input,
+            encoding,
+            has_cr_endings,
+            undecoded: Vec::new(),
+            text: Vec::new(),
+            consumed: 0,
+        }))
     }
 }
 
@@ -134,39 +166,48 @@ impl<R: BufRead> Read for Text<R> {
     }
 }
 
+/// A file whose encoding or line endings have to be converted.
 struct Converted<R> {
     input: R,
-    /// The byte order of UTF-16; `None` for UTF-8.
-    big_endian: Option<bool>,
+    encoding: Encoding,
     /// Whether lines end in `\r` alone.
     has_cr_endings: bool,
     /// The leading bytes of a character that has been only partially read.
     undecoded: Vec<u8>,
+    /// The last chunk of the input, converted.
     text: Vec<u8>,
     /// The number of bytes of text consumed so far.
     consumed: usize,
 }
 
 impl<R: BufRead> Converted<R> {
+    /// Returns the text that has not been consumed, converting more of the input if there is none.
     fn fill(&mut self) -> io::Result<&[u8]> {
         while self.consumed >= self.text.len() {
             self.text.clear();
             self.consumed = 0;
+
+            // Read a chunk.
             let chunk = self.input.fill_buf()?;
             let count = chunk.len();
-            if self.big_endian.is_some() { &mut self.undecoded } else { &mut self.text }
-                .extend_from_slice(chunk);
+            match self.encoding {
+                Encoding::Utf8 => self.text.extend_from_slice(chunk),
+                Encoding::Utf16(_) => self.undecoded.extend_from_slice(chunk),
+            }
             self.input.consume(count);
+
+            // If the file ends in the middle of a character, make the output do so too.
             if count == 0 {
-                // The file ends in the middle of a character. Emit a lone UTF-8 lead byte so that
-                // the output is invalid too.
-                if !std::mem::take(&mut self.undecoded).is_empty() {
-                    self.text.push(0xc3);
+                if !self.undecoded.is_empty() {
+                    self.undecoded.clear();
+                    self.text.push(UTF8_LEAD_BYTE);
                 }
                 break;
             }
-            if let Some(big_endian) = self.big_endian {
-                self.decode(big_endian);
+
+            // Convert it.
+            if let Encoding::Utf16(order) = self.encoding {
+                self.decode_utf16(order);
             }
             if self.has_cr_endings {
                 for byte in self.text.iter_mut().filter(|byte| **byte == b'\r') {
@@ -177,22 +218,21 @@ impl<R: BufRead> Converted<R> {
         Ok(&self.text[self.consumed..])
     }
 
-    fn decode(&mut self, big_endian: bool) {
-        let unit = |pair: &[u8]| {
-            let pair = [pair[0], pair[1]];
-            if big_endian { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) }
-        };
-        let mut even_len = self.undecoded.len() / 2 * 2;
-        // The second half of a surrogate pair may not have arrived yet.
-        if even_len > 0 && (0xd800..0xdc00).contains(&unit(&self.undecoded[even_len - 2..])) {
-            even_len -= 2;
+    /// Moves all complete characters from `undecoded` to `text`.
+    fn decode_utf16(&mut self, order: ByteOrder) {
+        // Leave an odd byte, and a surrogate pair whose second half has not arrived yet.
+        let mut len = self.undecoded.len() / 2 * 2;
+        if len > 0 && HIGH_SURROGATES.contains(&order.read_unit(&self.undecoded[len - 2..])) {
+            len -= 2;
         }
-        for unit in char::decode_utf16(self.undecoded[..even_len].chunks_exact(2).map(unit)) {
-            match unit {
+
+        let units = self.undecoded[..len].chunks_exact(2).map(|pair| order.read_unit(pair));
+        for character in char::decode_utf16(units) {
+            match character {
                 Ok(c) => self.text.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => self.text.push(0xff),
+                Err(_) => self.text.push(INVALID_UTF8_BYTE),
             }
         }
-        self.undecoded.drain(..even_len);
+        self.undecoded.drain(..len);
     }
 }

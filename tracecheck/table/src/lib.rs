@@ -64,17 +64,20 @@ fn column(columns: &[Column], index: usize) -> Column {
     columns.get(index).or(columns.last()).copied().unwrap_or(LEFT)
 }
 
+/// Returns the width of each column: that of its widest cell, except those that may exceed it.
 fn widths(columns: &[Column], rows: &[impl AsRef<[String]>]) -> Vec<usize> {
     let count = rows.iter().map(|row| row.as_ref().len()).max().unwrap_or(0);
-    let width = |index: usize| {
-        let Column { min_width, max_width, .. } = column(columns, index);
-        let rows = rows.iter().map(AsRef::as_ref);
-        rows.filter(|row| row.len() == count || index + 1 < row.len())
-            .map(|row| row[index].width())
-            .filter(|width| *width <= max_width)
-            .fold(min_width, usize::max)
-    };
-    (0..count).map(width).collect()
+    let mut widths: Vec<usize> = (0..count).map(|index| column(columns, index).min_width).collect();
+    for row in rows {
+        let row = row.as_ref();
+        for (index, cell) in row.iter().enumerate() {
+            let ends_short_row = row.len() < count && index + 1 == row.len();
+            if !ends_short_row && cell.width() <= column(columns, index).max_width {
+                widths[index] = widths[index].max(cell.width());
+            }
+        }
+    }
+    widths
 }
 
 #[cfg(test)]

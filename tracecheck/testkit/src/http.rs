@@ -57,15 +57,27 @@ impl<'a> Request<'a> {
         // A server that rejects a body may not read it.
         let _ = stream.write_all(self.body);
 
+        // Read the head, which ends with an empty line.
         let mut reader = BufReader::new(stream);
-        let head =
-            reader.by_ref().lines().take_while(|line| !line.as_ref().is_ok_and(String::is_empty));
-        let head: Vec<String> = head.collect::<io::Result<_>>()?;
-        let status = head.first().and_then(|line| line.split(' ').nth(1)?.parse().ok());
-        let status =
-            status.ok_or_else(|| io::Error::other(format!("not an HTTP response: {head:?}")))?;
-        let headers = head[1..].iter().filter_map(|line| line.split_once(": "));
-        let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let mut head = Vec::new();
+        for line in reader.by_ref().lines() {
+            let line = line?;
+            if line.is_empty() {
+                break;
+            }
+            head.push(line);
+        }
+
+        // Its first line has the status, as in `HTTP/1.0 200 OK`. The others are headers.
+        let Some(status) = head.first().and_then(|line| line.split(' ').nth(1)?.parse().ok())
+        else {
+            return Err(io::Error::other(format!("not an HTTP response: {head:?}")));
+        };
+        let headers = head[1..]
+            .iter()
+            .filter_map(|line| line.split_once(": "))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
         Ok((Response { status, headers, body: String::new(), bytes: Vec::new() }, reader))
     }
 
