@@ -102,10 +102,12 @@ fn every_route_is_described() {
     // Legacy aliases for `/kv` and the `/cluster` routes, plus the overview page.
     let undocumented_paths = ["/kv/", "/admin/status", "/admin/nodes", "/"];
     let mut count = 0;
-    for route in include_str!("../../src/lib.rs").split(".route(\"").skip(1) {
-        let (path, handlers) = route.split_once('"').expect("a path");
+    for route in include_str!("../../src/lib.rs").split(".route(").skip(1) {
+        // rustfmt puts the arguments of a long route on lines of their own.
+        let route = route.trim_start().strip_prefix('"').expect("a path");
+        let (path, handlers) = route.split_once("\",").expect("a path and its handlers");
         let path = path.replace("{*", "{");
-        let handlers = handlers.lines().next().unwrap_or_default();
+        let handlers = handlers.trim_start().lines().next().unwrap_or_default();
         for method in ["get", "put", "post", "delete"]
             .into_iter()
             .filter(|method| handlers.contains(&format!("{method}(")))

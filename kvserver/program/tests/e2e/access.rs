@@ -314,8 +314,11 @@ fn the_access_tables_cover_every_route_and_call() {
     let find_between = |source: &'static str, marker, end| {
         source.split(marker).skip(1).filter_map(move |rest: &str| Some(rest.split_once(end)?.0))
     };
-    for route in find_between(include_str!("../../../http/src/lib.rs"), ".route(\"", "\n") {
-        let (path, handlers) = route.split_once('"').expect("a path");
+    for route in include_str!("../../../http/src/lib.rs").split(".route(").skip(1) {
+        // rustfmt puts the arguments of a long route on lines of their own.
+        let route = route.trim_start().strip_prefix('"').expect("a path");
+        let (path, handlers) = route.split_once("\",").expect("a path and its handlers");
+        let handlers = handlers.trim_start().lines().next().unwrap_or_default();
         let static_prefix = path.split('{').next().unwrap_or_default();
         for method in ["get", "put", "post", "delete"]
             .into_iter()
