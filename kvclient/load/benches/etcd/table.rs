@@ -109,16 +109,16 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
         )?;
     }
 
-    if results.failovers.is_empty() {
-        return Ok(());
+    if !results.failovers.is_empty() {
+        let outage_ms = median(&results.failovers, |failover| failover.outage_ms);
+        let verdicts: Vec<&str> =
+            results.failovers.iter().map(|failover| &*failover.history).collect();
+        writeln!(
+            text,
+            "  leader killed: {outage_ms:.0} ms until the next successful operation; {}",
+            verdicts.join(", ")
+        )?;
     }
-    let outage_ms = median(&results.failovers, |failover| failover.outage_ms);
-    let verdicts: Vec<&str> = results.failovers.iter().map(|failover| &*failover.history).collect();
-    writeln!(
-        text,
-        "  leader killed: {outage_ms:.0} ms until the next successful operation; {}",
-        verdicts.join(", ")
-    )?;
 
     if !results.replacements.is_empty() {
         writeln!(
