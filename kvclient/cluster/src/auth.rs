@@ -26,21 +26,16 @@ impl Credentials {
     pub fn from_header(header: &[u8]) -> Credentials {
         let header = String::from_utf8_lossy(header);
         let (scheme, value) = header.trim().split_once(' ').unwrap_or(("", header.trim()));
-        let decoded = scheme
-            .eq_ignore_ascii_case("basic")
-            .then(|| STANDARD.decode(value.trim()).ok())
-            .flatten();
-        match decoded
-            .as_deref()
-            .map(String::from_utf8_lossy)
-            .as_ref()
-            .and_then(|pair| pair.split_once(':'))
+        let value = value.trim();
+
+        // Basic authentication sends `USER:PASSWORD` in base64.
+        if scheme.eq_ignore_ascii_case("basic")
+            && let Ok(decoded) = STANDARD.decode(value)
+            && let Some((user, password)) = String::from_utf8_lossy(&decoded).split_once(':')
         {
-            Some((user, password)) => {
-                Credentials::Password(user.to_owned(), Secret(password.to_owned()))
-            }
-            None => Credentials::Token(Secret(value.trim().to_owned())),
+            return Credentials::Password(user.to_owned(), Secret(password.to_owned()));
         }
+        Credentials::Token(Secret(value.to_owned()))
     }
 }
 
@@ -154,10 +149,10 @@ pub struct UserInfo {
 impl Overview {
     /// Returns the JSON that `kv` and the HTTP API print.
     pub fn to_json(&self) -> Value {
-        let role_json = |(name, granted): (&String, &Vec<Permission>)| {
-            (name.clone(), granted.iter().map(permission_json).collect())
-        };
-        let roles: Map<String, Value> = self.roles.iter().map(role_json).collect();
+        let mut roles = Map::new();
+        for (name, permissions) in &self.roles {
+            roles.insert(name.clone(), permissions.iter().map(permission_json).collect());
+        }
         json!({"enabled": self.enabled, "users": self.users, "roles": roles})
     }
 }
@@ -178,13 +173,18 @@ pub fn describe_keys(keys: &Keys) -> Vec<(&'static str, Bytes)> {
     }
 }
 
+/// Converts a permission to JSON. A key that is not text goes into a field with the suffix
+/// `Base64`.
 fn permission_json(permission: &Permission) -> Value {
-    let field_json = |(name, value): (&str, Bytes)| match std::str::from_utf8(&value) {
-        Ok(text) => (name.to_owned(), text.into()),
-        Err(_) => (format!("{name}Base64"), STANDARD.encode(&value).into()),
-    };
-    let keys = describe_keys(&permission.keys).into_iter().map(field_json);
-    keys.chain([("access".to_owned(), json!(permission.access))]).collect::<Map<_, _>>().into()
+    let mut fields = Map::new();
+    for (name, key) in describe_keys(&permission.keys) {
+        match std::str::from_utf8(&key) {
+            Ok(text) => fields.insert(name.to_owned(), text.into()),
+            Err(_) => fields.insert(format!("{name}Base64"), STANDARD.encode(&key).into()),
+        };
+    }
+    fields.insert("access".to_owned(), json!(permission.access));
+    fields.into()
 }
 
 /// Parses a permission in the format of [`Overview::to_json`]. The access may be missing.
@@ -196,27 +196,43 @@ pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), String> {
     crate::json::check_size(json)?;
     let mut fields: BTreeMap<String, String> =
         serde_json::from_slice(json).map_err(|_| EXPECTED)?;
-    let access =
-        fields.remove("access").map(|access| serde_json::from_value(access.to_lowercase().into()));
-    let access = access.transpose().map_err(|_| EXPECTED)?;
-    let mut take_field =
-        |name: &str| match (fields.remove(name), fields.remove(&format!("{name}Base64"))) {
-            (None, None) => Ok(None),
-            (text, base64) => bytes(name, text, base64).map(Some),
-        };
-    let keys = match (
-        take_field("key")?,
-        take_field("prefix")?,
-        take_field("from")?,
-        take_field("end")?,
-    ) {
+
+    let access = match fields.remove("access") {
+        Some(text) => {
+            Some(serde_json::from_value(text.to_lowercase().into()).map_err(|_| EXPECTED)?)
+        }
+        None => None,
+    };
+    let key = take_key_field(&mut fields, "key")?;
+    let prefix = take_key_field(&mut fields, "prefix")?;
+    let from = take_key_field(&mut fields, "from")?;
+    let end = take_key_field(&mut fields, "end")?;
+    let keys = match (key, prefix, from, end) {
         (Some(key), None, None, None) => Keys::One(key),
         (None, Some(prefix), None, None) => keys_with_prefix(&prefix),
         (None, None, Some(from), Some(end)) => Keys::Range(from, end),
         (None, None, Some(from), None) => Keys::From(from),
         _ => return Err(EXPECTED.to_owned()),
     };
-    if fields.is_empty() { Ok((access, keys)) } else { Err(EXPECTED.to_owned()) }
+
+    // Any field that is left is unknown.
+    if !fields.is_empty() {
+        return Err(EXPECTED.to_owned());
+    }
+    Ok((access, keys))
+}
+
+/// Removes a field that is given as text or as base64, and returns its bytes if it is present.
+fn take_key_field(
+    fields: &mut BTreeMap<String, String>,
+    name: &str,
+) -> Result<Option<Bytes>, String> {
+    let text = fields.remove(name);
+    let base64 = fields.remove(&format!("{name}Base64"));
+    if text.is_none() && base64.is_none() {
+        return Ok(None);
+    }
+    bytes(name, text, base64).map(Some)
 }
 
 #[cfg(test)]

@@ -27,6 +27,10 @@ use tarpc::client::RpcError;
 
 /// Delay between retry rounds in [`Cluster::send_once`].
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How long [`Cluster::broadcast`] waits for another response after the most recent one.
+const NEXT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for [`Cluster::is_full`].
+const FULL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options for connecting to a cluster.
 #[derive(Clone, Debug)]
@@ -171,7 +175,10 @@ impl Cluster {
                 Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
         }
-        refusal.map_or_else(|| Err(no_response_error(reasons)), |error| Ok(Err(error)))
+        match refusal {
+            Some(error) => Ok(Err(error)),
+            None => Err(no_response_error(reasons)),
+        }
     }
 
     /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers
@@ -191,26 +198,31 @@ impl Cluster {
             let mut nodes: Vec<_> = self.nodes().iter().collect();
             nodes.sort_by_key(|(address, _)| self.rotation.is_unresponsive(address));
             for (address, node) in nodes {
-                // It may close the connection while the request is on its way.
+                // Skip a server that is shutting down: it may close the connection while the
+                // request is on its way, which would leave the outcome unknown.
                 if self.rotation.is_stopping(address) {
                     reason = NodeError::Stopping;
                     continue;
                 }
-                match timeout(deadline.saturating_duration_since(Instant::now()), request(node))
-                    .await
-                {
-                    Ok(Ok(Ok(answer))) => return Ok(answer),
-                    Ok(Ok(Err(NodeError::Stopping))) => {
+
+                let time_left = deadline.saturating_duration_since(Instant::now());
+                let response = match timeout(time_left, request(node)).await {
+                    Ok(Ok(response)) => response,
+                    // The request was never sent.
+                    Ok(Err(RpcError::Send(_))) => continue,
+                    Ok(Err(_)) | Err(_) => return Err(NodeError::Unknown),
+                };
+
+                // Go on to the next server only if this one has certainly not applied the request.
+                match response {
+                    Err(NodeError::Stopping) => {
                         self.rotation.mark_stopping(address);
                         reason = NodeError::Stopping;
                     }
-                    Ok(Ok(Err(
-                        error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed),
-                    ))) => reason = error,
-                    Ok(Ok(Err(error))) => return Err(error),
-                    // The request was never sent.
-                    Ok(Err(RpcError::Send(_))) => {}
-                    Ok(Err(_)) | Err(_) => return Err(NodeError::Unknown),
+                    Err(error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed)) => {
+                        reason = error
+                    }
+                    result => return result,
                 }
             }
             if Instant::now() + RETRY_DELAY >= deadline {
@@ -226,7 +238,8 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn members(&self) -> Result<BTreeMap<Server, String>, ClusterError> {
-        Ok(self.discover().await?.1)
+        let (_, members) = self.discover().await?;
+        Ok(members)
     }
 
     /// Sends a request to all the given servers concurrently and returns each response or error.
@@ -236,20 +249,25 @@ impl Cluster {
         members: &BTreeMap<Server, String>,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> BTreeMap<Server, Result<T, String>> {
-        let connect = |(server, address): (&Server, &String)| {
-            (*server, Cluster::new(vec![address.clone()], self.options.clone()))
-        };
-        let requests = members.iter().map(connect).map(async |(server, connection)| {
-            let (_, node) = &connection.nodes()[0];
-            (server, request(node).await.map_err(|error| describe_rpc_error(&error)))
-        });
-        let mut requests = requests.collect::<FuturesUnordered<_>>();
-        let no_response = || Err("no response (other servers did respond)".to_owned());
-        let mut results: BTreeMap<_, _> =
-            members.keys().map(|server| (*server, no_response())).collect();
-        results.extend(requests.next().await);
-        while let Ok(Some(next)) = timeout(Duration::from_secs(1), requests.next()).await {
-            results.extend([next]);
+        let mut requests = FuturesUnordered::new();
+        let mut results = BTreeMap::new();
+        let request = &request;
+        for (&server, address) in members {
+            let connection = Cluster::new(vec![address.clone()], self.options.clone());
+            requests.push(async move {
+                let (_, node) = &connection.nodes()[0];
+                (server, request(node).await.map_err(|error| describe_rpc_error(&error)))
+            });
+            results.insert(server, Err("no response (other servers did respond)".to_owned()));
+        }
+
+        // Wait for the first result as long as it takes, but only briefly for each further one.
+        if let Some((server, result)) = requests.next().await {
+            results.insert(server, result);
+        }
+        while let Ok(Some((server, result))) = timeout(NEXT_RESPONSE_TIMEOUT, requests.next()).await
+        {
+            results.insert(server, result);
         }
         results
     }
@@ -257,18 +275,23 @@ impl Cluster {
     /// Whether the cluster reports within two seconds that it refuses writes for lack of memory or
     /// disk space. A [`KvClient`] reports these refusals as the lack of a quorum.
     pub async fn is_full(&self) -> bool {
-        let ask = async {
-            let (status, members) = self.discover().await.ok()?;
-            let leader = status.leader?;
-            let checks = self.broadcast(&members, async |node| node.checks(context()).await).await;
-            Some(checks.iter().any(|(server, checks)| {
-                let mut checks = checks.iter().flatten();
-                checks.any(|check| {
-                    check.fails(Check::MEMORY) || (*server == leader && check.fails("disk"))
-                })
-            }))
-        };
-        timeout(Duration::from_secs(2), ask).await.is_ok_and(|is_full| is_full == Some(true))
+        timeout(FULL_CHECK_TIMEOUT, self.reports_full()).await.unwrap_or(false)
+    }
+
+    /// Whether any member has reached its memory quota, or the leader's disk is nearly full.
+    async fn reports_full(&self) -> bool {
+        let Ok((status, members)) = self.discover().await else { return false };
+        let Some(leader) = status.leader else { return false };
+
+        let responses = self.broadcast(&members, async |node| node.checks(context()).await).await;
+        for (server, checks) in responses {
+            for check in checks.unwrap_or_default() {
+                if check.fails(Check::MEMORY) || (server == leader && check.fails("disk")) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Returns the status of one server that knows the leader, and the members as in
@@ -277,19 +300,22 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn discover(&self) -> Result<(NodeStatus, BTreeMap<Server, String>), ClusterError> {
-        let status = async |node: &NodeClient| node.status(context()).await;
         let started = Instant::now();
-        // A removed or isolated server may list members that no longer exist.
-        let has_leader = |status: &NodeStatus| status.leader.is_some() && !status.removed;
-        let result = self.request(async |node| {
-            status(node).await.map(|status| {
-                if has_leader(&status) { Ok(status) } else { Err(NodeError::NoLeader) }
-            })
+
+        // Prefer a server that knows the leader, because a removed or isolated one may list members
+        // that no longer exist. If there is none, accept any status.
+        let with_leader = self.request(async |node| {
+            let status = node.status(context()).await?;
+            if status.leader.is_none() || status.removed {
+                return Ok(Err(NodeError::NoLeader));
+            }
+            Ok(Ok(status))
         });
-        let status = match result.await? {
+        let status = match with_leader.await? {
             Ok(status) => status,
-            Err(_) => self.ask(status).await?,
+            Err(_) => self.ask(async |node| node.status(context()).await).await?,
         };
+
         // An address that takes noticeably longer than the first response is considered
         // unresponsive.
         let members = self.locate(&status, started.elapsed() + STATUS_TIMEOUT).await;
@@ -308,16 +334,22 @@ impl Cluster {
             .iter()
             .map(|member| (member.server, member.address.clone()))
             .collect();
+
+        // Ask the configured addresses that no member has reported which server is behind them.
         let unknown_nodes = self
             .nodes()
             .iter()
             .filter(|(address, _)| !members.values().any(|member| member == address));
         let statuses = join_all(unknown_nodes.map(async |(address, node)| {
             let status = timeout(max_wait, node.status(context())).await.ok()?.ok()?;
-            (status.cluster == node_status.cluster).then(|| (status.server, address.clone()))
-        }));
-        let statuses = statuses.await;
-        members.extend(statuses.into_iter().flatten());
+            Some((address, status))
+        }))
+        .await;
+        for (address, status) in statuses.into_iter().flatten() {
+            if status.cluster == node_status.cluster {
+                members.insert(status.server, address.clone());
+            }
+        }
         members
     }
 

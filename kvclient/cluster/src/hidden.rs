@@ -1,7 +1,7 @@
 //! Finds the pairs that [`list`](crate::NodeClient::list) omits: non-text keys or values, and empty
 //! values. Older servers have no call that lists every pair.
 
-use kv_store::{Bytes, Keys, Pair, Read, ReadResult};
+use kv_store::{Keys, Pair, Read, ReadResult};
 
 /// Number of pairs per read. A pair can be up to 1.5 MiB, and a message up to 16 MiB.
 const PAGE_SIZE: u64 = 8;
@@ -33,15 +33,13 @@ impl HiddenPairs {
 
     /// Advances the scan past the result of a read and returns the hidden pairs in that result.
     pub fn advance(&mut self, result: ReadResult) -> Vec<Pair> {
-        let last = result.pairs.last().filter(|_| result.more).map(|pair| pair.key.clone());
-        self.remaining_keys = self.remaining_keys.take().zip(last).map(|(rest, last)| {
-            let next = Bytes::from([&*last, &[0]].concat());
-            match rest {
-                Keys::Range(_, end) => Keys::Range(next, end),
-                _ => Keys::From(next),
-            }
-        });
-        let is_hidden = |pair: &Pair| pair.value.is_empty() || pair.text().is_none();
-        result.pairs.into_iter().filter(is_hidden).collect()
+        let mut hidden = result.pairs;
+        self.remaining_keys = match (&self.remaining_keys, hidden.last()) {
+            (Some(remaining), Some(last)) if result.more => Some(remaining.after(&last.key)),
+            _ => None,
+        };
+
+        hidden.retain(|pair| pair.value.is_empty() || pair.text().is_none());
+        hidden
     }
 }

@@ -103,17 +103,23 @@ impl JoinToken {
     }
 }
 
+/// Reverses [`JoinToken::to_text`]. Returns `None` if the text is damaged.
+fn decode_token(text: &str) -> Option<JoinToken> {
+    let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX)?).ok()?;
+    let (checksum, payload) = bytes.split_first_chunk()?;
+    if crc32fast::hash(payload).to_be_bytes() != *checksum {
+        return None;
+    }
+    decode(payload).ok()
+}
+
 impl FromStr for JoinToken {
     type Err = &'static str;
 
     /// Ignores white space, which terminals and mail programs insert into long words.
     fn from_str(text: &str) -> Result<JoinToken, Self::Err> {
         let text: String = text.split_whitespace().collect();
-        let bytes = text.strip_prefix(PREFIX).and_then(|rest| URL_SAFE_NO_PAD.decode(rest).ok());
-        let checksum_and_payload = bytes.as_ref().and_then(|bytes| bytes.split_first_chunk());
-        let checksum_and_payload = checksum_and_payload
-            .filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
-        checksum_and_payload.and_then(|(_, rest)| decode(rest).ok()).ok_or(
+        decode_token(&text).ok_or(
             "the join token is incomplete or mistyped. Copy the whole output of `kv cluster token`",
         )
     }

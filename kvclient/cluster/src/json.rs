@@ -20,16 +20,24 @@ pub const MAX_FIELDS: usize = 1 << 16;
 /// # Errors
 /// Returns an error message if it has more fields.
 pub fn check_size(json: &[u8]) -> Result<(), String> {
-    let (mut depth, mut fields, mut is_quoted) = (0, 0, false);
+    let mut depth = 0;
+    let mut fields = 0;
+    let mut is_quoted = false;
     let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
-        match (is_quoted, byte) {
-            (_, b'"') => is_quoted = !is_quoted,
-            (true, b'\\') => _ = bytes.next(),
-            (false, b'{' | b'[') => (depth, fields) = (depth + 1, fields + 1),
-            (false, b'}' | b']') if depth <= 1 => break,
-            (false, b'}' | b']') => depth -= 1,
-            (false, b',') => fields += 1,
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            // Skip the escaped character, which may be a quote.
+            b'\\' if is_quoted => _ = bytes.next(),
+            _ if is_quoted => {}
+            // Each field or item follows an opening bracket or a comma.
+            b'{' | b'[' => {
+                depth += 1;
+                fields += 1;
+            }
+            b',' => fields += 1,
+            b'}' | b']' if depth <= 1 => break,
+            b'}' | b']' => depth -= 1,
             _ => {}
         }
     }
@@ -64,12 +72,13 @@ pub fn format_lease_id(lease: LeaseId) -> String {
 /// # Errors
 /// Returns an error message if the ID is invalid.
 pub fn parse_lease_id(text: &str) -> Result<LeaseId, String> {
-    LeaseId::from_str_radix(text.trim(), 16).ok().filter(|lease| *lease != 0).ok_or_else(|| {
-        format!(
+    match LeaseId::from_str_radix(text.trim(), 16) {
+        Ok(lease) if lease != 0 => Ok(lease),
+        _ => Err(format!(
             "invalid lease ID `{}`; expected a non-zero hexadecimal number",
             text.escape_debug()
-        )
-    })
+        )),
+    }
 }
 
 /// Why well-formed JSON is not a valid transaction.
@@ -143,8 +152,10 @@ enum Comparison {
 }
 
 impl Condition {
+    /// Converts the condition, which must have either one operand or `exists`.
     fn compare(self) -> Result<Compare, TransactionError> {
         let keys = keys(self.key, self.key_base64, self.prefix)?;
+
         let mut operands = Vec::new();
         if self.value.is_some() || self.value_base64.is_some() {
             operands.push(Operand::Value(bytes("value", self.value, self.value_base64)?));
@@ -152,26 +163,36 @@ impl Condition {
         operands.extend(self.version.map(Operand::Version));
         operands.extend(self.created.map(Operand::Created));
         operands.extend(self.revision.map(Operand::Modified));
-        operands
-            .extend(self.lease.map(|text| parse_lease_id(&text)).transpose()?.map(Operand::Lease));
+        if let Some(lease) = self.lease {
+            operands.push(Operand::Lease(parse_lease_id(&lease)?));
+        }
+
+        if let Some(exists) = self.exists {
+            if !operands.is_empty() {
+                return Err(TransactionError::Operands);
+            }
+            let must_exist = match self.is {
+                Comparison::Equal => exists,
+                Comparison::NotEqual => !exists,
+                Comparison::Greater | Comparison::Less => {
+                    return Err(TransactionError::ExistsOrder);
+                }
+            };
+            // A key exists if its version is greater than 0.
+            let relation = if must_exist { Relation::Greater } else { Relation::Equal };
+            return Ok(Compare { keys, is: relation, to: Operand::Version(0) });
+        }
+
+        let Ok([operand]) = <[Operand; 1]>::try_from(operands) else {
+            return Err(TransactionError::Operands);
+        };
         let relation = match self.is {
             Comparison::Equal => Relation::Equal,
             Comparison::NotEqual => Relation::NotEqual,
             Comparison::Greater => Relation::Greater,
             Comparison::Less => Relation::Less,
         };
-        match (operands.pop(), operands.is_empty(), self.exists) {
-            (Some(to), true, None) => Ok(Compare { keys, is: relation, to }),
-            (None, _, Some(_)) if matches!(relation, Relation::Greater | Relation::Less) => {
-                Err(TransactionError::ExistsOrder)
-            }
-            (None, _, Some(exists)) => {
-                let exists = exists == (relation == Relation::Equal);
-                let relation = if exists { Relation::Greater } else { Relation::Equal };
-                Ok(Compare { keys, is: relation, to: Operand::Version(0) })
-            }
-            _ => Err(TransactionError::Operands),
-        }
+        Ok(Compare { keys, is: relation, to: operand })
     }
 }
 
@@ -394,7 +415,8 @@ pub fn answer(answer: &Answer) -> JsonAnswer {
     match &answer.done {
         Done::Read(result) => {
             json.pairs = Some(pairs(&result.pairs));
-            (json.more, json.count) = (Some(result.more), Some(result.count));
+            json.more = Some(result.more);
+            json.count = Some(result.count);
         }
         Done::Put(old) => json.previous = old.iter().map(pair).collect(),
         Done::Delete(count, old) => {

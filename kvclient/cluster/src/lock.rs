@@ -12,7 +12,6 @@ use kv_store::{
     Read, Relation, Revision, Txn,
 };
 use portable_tokio::time::{Instant, timeout_at};
-use std::mem::replace;
 use std::time::Duration;
 
 /// A position in the queue.
@@ -68,6 +67,27 @@ async fn wait_for_change(client: &StoreClient, key: Bytes, after: Revision) -> R
     }
 }
 
+/// Like [`read_pairs`], but fails if no server responds in time.
+async fn read_queue(
+    client: &StoreClient,
+    read: &Read,
+    deadline: Option<Instant>,
+    subject: &str,
+) -> Result<(Vec<Pair>, Revision), Failure> {
+    let Some(deadline) = deadline else { return read_pairs(client, read).await };
+
+    // Even with a short timeout, allow time for a response: only the servers know who holds the
+    // lock.
+    let deadline = deadline.max(Instant::now() + RESPONSE_TIMEOUT);
+    match timeout_at(deadline, read_pairs(client, read)).await {
+        Ok(result) => result,
+        Err(_) => Err(Failure::Cluster(format!(
+            "cannot determine who holds {subject}: no server responded in time. Check the servers \
+             with `kv status`"
+        ))),
+    }
+}
+
 /// Waits until this client reaches the front of the queue. `subject` names the resource being
 /// waited for, for example a lock.
 async fn wait_for_turn(
@@ -76,56 +96,55 @@ async fn wait_for_turn(
     subject: &str,
     position: &QueuePosition,
 ) -> Result<(), Failure> {
-    let end = timeout.map(|timeout| (timeout, Instant::now() + timeout));
+    let deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut has_reported = false;
-    // Check in a single read that this client's key still exists and is first in the queue.
+    // A single read shows both that this client's key still exists and which key precedes it.
     let read_own_and_previous = Read {
         created: (None, Some(position.created)),
-        order: Some((Field::Created, true)),
+        order: Some((Field::Created, true)), // descending
         limit: Some(2),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
+
     loop {
-        let read = read_pairs(client, &read_own_and_previous);
-        let (pairs, revision) = match end {
-            None => read.await?,
-            // Even with a short timeout, allow time for a response: only the servers know who holds
-            // the lock.
-            Some((_, end)) => timeout_at(end.max(Instant::now() + RESPONSE_TIMEOUT), read).await.unwrap_or_else(|_| {
-                Err(Failure::Cluster(format!(
-                    "cannot determine who holds {subject}: no server responded in time. Check the \
-                     servers with `kv status`"
-                )))
-            })?,
-        };
+        // The client holds the lock once its key exists and no other precedes it.
+        let (pairs, revision) =
+            read_queue(client, &read_own_and_previous, deadline, subject).await?;
         let mut pairs = pairs.into_iter();
         if !pairs.next().is_some_and(|pair| position.is_held_by(&pair)) {
             return Err(left_queue_error(subject, position));
         }
-        let Some(last) = pairs.next() else { return Ok(()) };
-        let key = String::from_utf8_lossy(&last.key).into_owned();
-        if let Some((timeout, _)) = end.filter(|(_, end)| Instant::now() >= *end) {
+        let Some(previous) = pairs.next() else { return Ok(()) };
+
+        // Give up if the time is over. Otherwise, tell the user once what the client waits for.
+        let key = String::from_utf8_lossy(&previous.key);
+        if let Some(timeout) = timeout
+            && deadline.is_some_and(|deadline| Instant::now() >= deadline)
+        {
             return Err(Failure::No(format!(
                 "{subject} is still held by another client after {}. The next client ahead in the \
                  queue has key {key:?}. Try again later, or increase --timeout",
                 humantime::format_duration(timeout)
             )));
         }
-        if !replace(&mut has_reported, true) {
+        if !has_reported {
+            has_reported = true;
             (client.notify)(&format!(
                 "waiting for {subject}; the next client ahead in the queue has key {key:?}"
             ));
         }
+
+        // Wait until one of the two keys changes.
         let change = async {
             portable_tokio::select! {
-                changed = wait_for_change(client, last.key, revision) => changed,
+                changed = wait_for_change(client, previous.key.clone(), revision) => changed,
                 changed = wait_for_change(client, position.key.clone(), revision) => changed,
             }
         };
-        match end {
+        match deadline {
             None => change.await?,
             // After the timeout, the next read checks one last time.
-            Some((_, end)) => timeout_at(end, change).await.unwrap_or(Ok(()))?,
+            Some(deadline) => timeout_at(deadline, change).await.unwrap_or(Ok(()))?,
         }
     }
 }
@@ -185,6 +204,8 @@ pub async fn with_lock<T>(
             waited = wait_for_turn(client, request, &subject, &position) => waited?,
             () = interrupted => return Err(Failure::No("interrupted while waiting".to_owned())),
         }
+
+        // The lock is held. Run the work, but stop it if the key disappears.
         portable_tokio::select! {
             done = work(&position, lease) => done,
             lost = wait_until_lost(client, &position) => {

@@ -23,15 +23,23 @@ pub use crate::deprecated::{Done, Held, HowRead, Refused, Told, id, named};
 
 /// Parses a server name: `s1`, `1` and `node1` all mean server s1.
 pub fn parse_server_id(text: &str) -> Option<Server> {
-    let number =
+    const MAX_NAME_BYTES: usize = 63;
+
+    let digits =
         text.trim_start_matches(|c: char| c.is_ascii_alphabetic() || matches!(c, '-' | '_'));
-    number.parse().ok().filter(|number| *number > 0 && text.len() < 64).map(Server)
+    let number = digits.parse().ok()?;
+    if number == 0 || text.len() > MAX_NAME_BYTES {
+        return None;
+    }
+    Some(Server(number))
 }
 
 /// Resolves a server name against the given members. Names can be zero-based, like the pods of a
 /// StatefulSet: if the members' host names follow that pattern, `kv-0` means s1.
 pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
     let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
+    // Find a member whose host name has the same prefix, and take the difference between its ID and
+    // the number in its host name.
     let offset = members.iter().find_map(|member| {
         let host = member.address.split(['.', ':']).next()?;
         member.server.0.checked_sub(host.strip_prefix(prefix)?.parse().ok()?)

@@ -29,7 +29,9 @@ const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.
 pub(crate) struct Rotation {
+    /// The address of each server, and its client.
     pub(crate) nodes: Vec<(String, NodeClient)>,
+    /// For each index of `nodes`, whether the server failed to respond last time.
     unresponsive: Vec<Cell<bool>>,
     /// When each address last reported that it is shutting down.
     stopping: RefCell<BTreeMap<String, Instant>>,
@@ -52,18 +54,22 @@ impl Rotation {
 
     /// Returns whether the server at this address failed to respond last time.
     pub(crate) fn is_unresponsive(&self, address: &str) -> bool {
-        self.nodes.iter().zip(&self.unresponsive).any(|((node_address, _), is_unresponsive)| {
-            node_address == address && is_unresponsive.get()
-        })
+        self.indexes_of(address).any(|index| self.unresponsive[index].get())
     }
 
     /// Tries the server at this address last, until it responds again.
     pub(crate) fn deprioritize(&self, address: &str) {
-        let servers = self.nodes.iter().zip(&self.unresponsive);
-        for (_, is_unresponsive) in servers.filter(|((node_address, _), _)| node_address == address)
-        {
-            is_unresponsive.set(true);
+        for index in self.indexes_of(address) {
+            self.unresponsive[index].set(true);
         }
+    }
+
+    /// Returns the indexes of the servers with this address, which the user may have repeated.
+    fn indexes_of(&self, address: &str) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len()).filter(move |&index| {
+            let (node_address, _) = &self.nodes[index];
+            node_address == address
+        })
     }
 
     /// Yields the responses as they arrive, each with its server's address.
@@ -71,34 +77,64 @@ impl Rotation {
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> impl StreamExt<Item = (&'a str, Result<T, RpcError>)> + Unpin {
-        let mut order: Vec<_> = self.nodes.iter().zip(&self.unresponsive).collect();
-        order.sort_by_key(|(_, is_unresponsive)| is_unresponsive.get());
-        let turn = watch::Sender::new(0);
-        let send = |(index, ((address, node), is_unresponsive)): (
-            usize,
-            (&'a (String, NodeClient), &'a Cell<bool>),
-        )| {
-            let (turn, mut turn_receiver) = (turn.clone(), turn.subscribe());
-            let advance_turn = move || turn.send_modify(|now| *now = (index + 1).max(*now));
-            async move {
-                // This cannot fail, because the sender is captured here.
-                let _ = turn_receiver.wait_for(|now| *now >= index).await;
-                let until_unresponsive = async {
-                    while is_worth_waiting_for(node).await {}
-                    is_unresponsive.set(true);
-                    advance_turn();
-                    pending().await
-                };
-                let answer = portable_tokio::select! {
-                    answer = request(node) => answer,
-                    answer = until_unresponsive => answer,
-                };
-                is_unresponsive.set(answer.is_err());
-                advance_turn();
-                (address.as_str(), answer)
-            }
+        let mut order: Vec<usize> = (0..self.nodes.len()).collect();
+        order.sort_by_key(|&index| self.unresponsive[index].get());
+
+        let current = watch::Sender::new(0);
+        let attempts = FuturesUnordered::new();
+        for (position, index) in order.into_iter().enumerate() {
+            let turn = Turn { position, current: current.clone() };
+            attempts.push(self.ask_in_turn(index, turn, request));
+        }
+        attempts
+    }
+
+    /// Waits for the turn of the server at `index`, and sends it the request.
+    async fn ask_in_turn<T>(
+        &self,
+        index: usize,
+        turn: Turn,
+        request: &impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
+    ) -> (&str, Result<T, RpcError>) {
+        let (address, node) = &self.nodes[index];
+        turn.wait().await;
+
+        // Probe the server while the request is pending. If a probe fails, let the next server
+        // start, but keep waiting for this one's response.
+        let probe = async {
+            while is_worth_waiting_for(node).await {}
+            self.unresponsive[index].set(true);
+            turn.pass_on();
+            pending().await
         };
-        order.into_iter().enumerate().map(send).collect::<FuturesUnordered<_>>()
+        let answer = portable_tokio::select! {
+            answer = request(node) => answer,
+            answer = probe => answer,
+        };
+
+        self.unresponsive[index].set(answer.is_err());
+        turn.pass_on();
+        (address.as_str(), answer)
+    }
+}
+
+/// A server's place in the order in which one request is sent to the servers.
+struct Turn {
+    position: usize,
+    /// The highest position that may send, shared by all servers. Initially 0; never decreases.
+    current: watch::Sender<usize>,
+}
+
+impl Turn {
+    /// Waits until the previous server has passed the turn on.
+    async fn wait(&self) {
+        // This cannot fail, because `self` holds a sender.
+        let _ = self.current.subscribe().wait_for(|current| *current >= self.position).await;
+    }
+
+    /// Allows the next server to send.
+    fn pass_on(&self) {
+        self.current.send_modify(|current| *current = (self.position + 1).max(*current));
     }
 }
 

@@ -36,18 +36,19 @@ pub fn parse_key(key: &[u8]) -> Option<(String, String)> {
 
 /// Returns the commands that register these addresses with a lease.
 pub fn register(name: &str, addresses: &[String], lease: LeaseId) -> Vec<Command> {
-    let addresses: Vec<&String> = addresses.iter().collect::<BTreeSet<_>>().into_iter().collect();
-    let put = |address: &&String| {
-        let key = key(name, address).as_str().into();
-        let value = Some(address.as_str().into());
-        Operation::Put(Put { key, value, lease: Some(lease), previous: false })
-    };
-    let to_txn =
-        |chunk: &[&String]| Txn { success: chunk.iter().map(put).collect(), ..Txn::default() };
-    addresses
-        .chunks(MAX_OPERATIONS)
-        .map(|chunk| Command::Do(Operation::Txn(to_txn(chunk))))
-        .collect()
+    // A transaction must not put a key twice, and its number of operations is limited.
+    let unique_addresses = Vec::from_iter(BTreeSet::from_iter(addresses));
+    let mut commands = Vec::new();
+    for chunk in unique_addresses.chunks(MAX_OPERATIONS) {
+        let success = chunk.iter().map(|address| put_address(name, address, lease)).collect();
+        commands.push(Command::Do(Operation::Txn(Txn { success, ..Txn::default() })));
+    }
+    commands
+}
+
+fn put_address(name: &str, address: &str, lease: LeaseId) -> Operation {
+    let key = key(name, address).as_str().into();
+    Operation::Put(Put { key, value: Some(address.into()), lease: Some(lease), previous: false })
 }
 
 /// Returns the command that deregisters an address.

@@ -6,7 +6,7 @@
 
 use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
 use crate::handshake::{self, ClientExtension, Purpose};
-use crate::protocol::{Check, ClientIdLease, NodeRpcClient, NodeStatus};
+use crate::protocol::{Check, ClientIdLease, NodeClient, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::tls::Tls;
 use futures::FutureExt;
@@ -53,6 +53,7 @@ struct ReservingHandshake {
     hello: handshake::Hello,
     extension: Vec<u8>,
     tls: Option<Tls>,
+    /// Receives the reservation when the handshake succeeds.
     reservation: Cell<Option<Reservation>>,
 }
 
@@ -65,10 +66,14 @@ impl Connector for ReservingHandshake {
             let ReservingHandshake { hello, extension, tls, reservation } = &*self;
             let (socket, _) = system::connect(&address).await?;
             let (stream, reply) = handshake::call(socket, hello, extension, tls.as_ref()).await?;
+
             let received = reply.extension.strip_prefix(MAGIC).and_then(|rest| decode(rest).ok());
-            let refusal =
-                || reply.answer.err().unwrap_or_else(|| "the server is not ready".to_owned());
-            reservation.set(Some(received.ok_or_else(|| io::Error::other(refusal()))?));
+            let Some(received) = received else {
+                let reason =
+                    reply.answer.err().unwrap_or_else(|| "the server is not ready".to_owned());
+                return Err(io::Error::other(reason));
+            };
+            reservation.set(Some(received));
             Ok(stream)
         })
     }
@@ -86,64 +91,50 @@ impl Cluster {
         call: &KvCall,
         timeouts: Patience,
     ) -> Result<Result<KvOutcome, KvError>, ClusterError> {
-        if let Err(error) =
-            (Request { op: Op { client_id: 0, op_id: 0 }, call: call.clone() }).check_size()
-        {
+        let request = Request { op: Op { client_id: 0, op_id: 0 }, call: call.clone() };
+        if let Err(error) = request.check_size() {
             return Ok(Err(error.into()));
         }
+
+        // Send the write to the first responsive server.
         let start = Instant::now();
-        let options = &self.options;
         let addresses = self.nodes().iter().map(|(address, _)| address);
         let address = addresses
             .min_by_key(|address| self.rotation.is_unresponsive(address))
             .ok_or(ClusterError::NoAddress)?;
-        let extension =
-            ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
-        let handshake = Rc::new(ReservingHandshake {
-            hello: client_hello(Node::Client(0), Purpose::Node, options),
-            extension: encode(&extension),
-            tls: options.tls.clone(),
-            reservation: Cell::default(),
-        });
-        // As long as any other request waits before it turns to the next server.
-        let connect_timeout = 2 * STATUS_TIMEOUT;
-        let limits = tcp::Options {
-            connect_timeout,
-            call_timeout: timeouts.attempt,
-            ..tcp_options(options)
-        };
-        let connection = Connection::through(address, limits, handshake.clone());
-        let node =
-            NodeRpcClient::from(End::over_tcp(Node::Client(0), Rc::new(|| None), connection));
-        let response = node.operate_reserved(context(), call.clone()).await;
+        let (node, handshake) = self.connect_reserving(address, timeouts);
+        let response = node.operate_reserved(context(), request.call).await;
         if !matches!(response, Ok(Response::Done(_))) {
             self.rotation.deprioritize(address);
         }
+
+        // Without a reservation, the handshake has failed and the write was never sent.
         let Some(reservation) = handshake.reservation.take() else {
             let reason = response.err().iter().map(describe_rpc_error).collect();
             return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
         };
+
+        // A full store refuses writes as busy. Retrying would not help.
         if let Ok(Response::Refused { why: Refusal::Busy, taken: false }) = response
             && let Ok(checks) = node.checks(context()).await
             && checks.iter().any(|check| check.fails(Check::MEMORY))
         {
             return Err(ClusterError::store_full(address));
         }
+
         let may_be_applied = match response {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {
-                    // Nothing depends on the response, so only give the connection a turn to send
-                    // the request.
-                    let used_lease =
-                        ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
-                    node.give_back(context(), used_lease).now_or_never();
-                    portable_tokio::task::yield_now().await;
+                    release_id(&node, &reservation).await;
                 }
                 return Ok(Ok(outcome));
             }
             Ok(Response::Refused { taken: may_be_applied, .. }) => may_be_applied,
             Err(_) => true,
         };
+
+        // Retry for the remaining time. If that fails, the outcome is known only if no attempt may
+        // have been applied, including the first.
         let timeout = timeouts.operation;
         let remaining = Patience { operation: timeout.saturating_sub(start.elapsed()), ..timeouts };
         Ok(match self.retry(reservation, call, remaining).await {
@@ -157,6 +148,35 @@ impl Cluster {
         })
     }
 
+    /// Returns a client for the server at `address`, and the handshake that will receive its
+    /// reservation. The connection is opened by the first call.
+    fn connect_reserving(
+        &self,
+        address: &str,
+        timeouts: Patience,
+    ) -> (NodeClient, Rc<ReservingHandshake>) {
+        let options = &self.options;
+        let extension =
+            ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
+        let handshake = Rc::new(ReservingHandshake {
+            hello: client_hello(Node::Client(0), Purpose::Node, options),
+            extension: encode(&extension),
+            tls: options.tls.clone(),
+            reservation: Cell::default(),
+        });
+
+        let limits = tcp::Options {
+            // Wait as long as any other request does before it turns to the next server.
+            connect_timeout: 2 * STATUS_TIMEOUT,
+            call_timeout: timeouts.attempt,
+            ..tcp_options(options)
+        };
+        let connection = Connection::through(address, limits, handshake.clone());
+        let end = End::over_tcp(Node::Client(0), Rc::new(|| None), connection);
+        (NodeRpcClient::from(end), handshake)
+    }
+
+    /// Repeats the write with the reserved ID. The server that has just failed is tried last.
     async fn retry(
         &self,
         reservation: Reservation,
@@ -174,4 +194,12 @@ impl Cluster {
         client.stop();
         outcome
     }
+}
+
+/// Gives the ID back after its operation. Nothing depends on the response, so this only yields once
+/// to let the connection send the request.
+async fn release_id(node: &NodeClient, reservation: &Reservation) {
+    let used_lease = ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
+    node.give_back(context(), used_lease).now_or_never();
+    portable_tokio::task::yield_now().await;
 }

@@ -122,6 +122,7 @@ impl StoreClient {
         let mut reasons = BTreeMap::new();
         let mut closed_rounds = 0;
         loop {
+            // Ask each server once. Stop at a result, or at an error that every server would give.
             let mut answers = self.cluster.answers(&request);
             let mut disconnected = false;
             let mut refused = false;
@@ -149,24 +150,34 @@ impl StoreClient {
                 };
                 reasons.insert(address, error);
             }
-            closed_rounds += usize::from(disconnected && !refused);
+
+            // A round suggests older servers if one closed the connection and none understood the
+            // call well enough to refuse it.
+            if disconnected && !refused {
+                closed_rounds += 1;
+            }
             if closed_rounds == max_closed_rounds {
                 return Ok(None);
             }
+
             if Instant::now() + RETRY_DELAY >= deadline {
-                let reason = |(address, _): &(String, _)| {
-                    let reason =
-                        reasons.get(address.as_str()).map_or("request timed out", String::as_str);
-                    format!("{address}: {reason}")
-                };
-                let reasons: Vec<_> = self.cluster.nodes().iter().map(reason).collect();
-                return Err(Failure::Cluster(format!(
-                    "no server could execute the request: {}",
-                    reasons.join("; ")
-                )));
+                return Err(self.timeout_failure(&reasons));
             }
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Returns the failure that lists each server's last error. `reasons` has them by address.
+    fn timeout_failure(&self, reasons: &BTreeMap<&str, String>) -> Failure {
+        let mut descriptions = Vec::new();
+        for (address, _) in self.cluster.nodes() {
+            let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
+            descriptions.push(format!("{address}: {reason}"));
+        }
+        Failure::Cluster(format!(
+            "no server could execute the request: {}",
+            descriptions.join("; ")
+        ))
     }
 
     /// Retries a request until the cluster responds, no matter how long it is unavailable. Intended
@@ -179,7 +190,8 @@ impl StoreClient {
         loop {
             match request().await {
                 Err(Failure::Cluster(reason)) => {
-                    if !std::mem::replace(&mut warned, true) {
+                    if !warned {
+                        warned = true;
                         (self.notify)(&format!("{reason}. Retrying until a server responds"));
                     }
                     sleep(RETRY_DELAY).await;
@@ -244,6 +256,7 @@ impl StoreClient {
         loop {
             let random = getrandom::u64()
                 .map_err(|error| Failure::Usage(format!("cannot choose a lease ID: {error}")))?;
+            // Make the ID positive: 0 means "no lease".
             let lease = (random >> 1).max(1) as LeaseId;
             match self.execute(&Command::Grant { lease, seconds: seconds.into() }).await {
                 Ok(_) => return Ok(lease),

@@ -42,17 +42,24 @@ impl Anchor {
             .with_root_certificates(RootCertStore { roots: vec![anchor] })
             .with_no_client_auth();
         let name = ServerName::try_from(ANY_SERVER).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::new(config)).connect(name, socket).await.map_err(
-            |error| match error.get_ref().and_then(|error| error.downcast_ref()) {
-                Some(Error::InvalidCertificate(
-                    CertificateError::UnknownIssuer | CertificateError::BadSignature,
-                )) => {
-                    let reason = "the token is from a different cluster, or from before its CA was \
-                         replaced. Check the address, or create a new token";
-                    io::Error::new(ErrorKind::PermissionDenied, reason)
-                }
-                _ => error,
-            },
-        )
+        TlsConnector::from(Arc::new(config))
+            .connect(name, socket)
+            .await
+            .map_err(explain_wrong_authority)
+    }
+}
+
+/// Explains a TLS error if another CA has issued the server's certificate. Retrying cannot help, so
+/// the kind becomes `PermissionDenied`.
+fn explain_wrong_authority(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        )) => {
+            let reason = "the token is from a different cluster, or from before its CA was \
+                          replaced. Check the address, or create a new token";
+            io::Error::new(ErrorKind::PermissionDenied, reason)
+        }
+        _ => error,
     }
 }

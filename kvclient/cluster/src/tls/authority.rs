@@ -29,6 +29,10 @@ const COMMON_NAME: &str = "raftlab cluster authority";
 /// The position of the issuer among the signed fields of a certificate, after the version, the
 /// serial number and the signature algorithm (RFC 5280, section 4.1).
 const ISSUER_FIELD: usize = 3;
+/// The position of the signed fields in a certificate.
+const SIGNED_PART: usize = 0;
+/// The position of the signature in a certificate, after the signed fields and the algorithm.
+const SIGNATURE_PART: usize = 2;
 
 /// A CA's certificate and key.
 pub struct Authority {
@@ -165,16 +169,17 @@ impl Authority {
         if !self.is_generated() && !self.is_valid() {
             return Err(issue_error("the CA's certificate is not valid now"));
         }
+
+        // Sign the certificate, and verify it as of the first day of its year.
         let certificate = self.sign(names, key, year)?;
         let first_day = SystemTime::from(rcgen::date_time_ymd(year, 1, 1));
-        let first_day =
+        let verified_at =
             UnixTime::since_unix_epoch(first_day.duration_since(UNIX_EPOCH).unwrap_or_default());
         let verifier = Verifier::new(std::slice::from_ref(&self.certificate))?;
         let chain = std::slice::from_ref(&certificate);
-        match verifier
-            .find_problems(chain, &servers(&certificate), Path::new("ca.pem"), first_day)
-            .first()
-        {
+        let problems =
+            verifier.find_problems(chain, &servers(&certificate), Path::new("ca.pem"), verified_at);
+        match problems.first() {
             Some(problem) => Err(issue_error(problem)),
             None => Ok(to_pem(chain)),
         }
@@ -188,6 +193,8 @@ impl Authority {
         if names.is_server() {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
+
+        // Refer to the CA's key by the identifier in its certificate, if it has one.
         let mut issuer = CertificateParams::default();
         for extension in authority.extensions() {
             if let ParsedExtension::SubjectKeyIdentifier(identifier) = extension.parsed_extension()
@@ -201,29 +208,26 @@ impl Authority {
 
         // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for
         // example `DC=corp, DC=example`, so put it in and sign again.
-        let split = |sequence: &[u8]| {
-            yasna::parse_der(sequence, |reader| {
-                reader.collect_sequence_of(|field| field.read_der())
-            })
-        };
-        let join = |fields: &[Vec<u8>]| {
-            yasna::construct_der(|writer| {
-                writer.write_sequence(|sequence| {
-                    for field in fields {
-                        sequence.next().write_der(field);
-                    }
-                });
-            })
-        };
-        let mut parts = split(draft_certificate.der())?;
-        let mut fields = split(&parts[0])?;
-        fields[ISSUER_FIELD] = authority.subject().as_raw().to_vec();
-        parts[0] = join(&fields);
-        let signature = self.key.sign(&parts[0]).map_err(io::Error::other)?;
-        parts[2] = yasna::construct_der(|writer| {
+        self.replace_issuer(draft_certificate.der(), authority.subject().as_raw())
+    }
+
+    /// Returns a certificate with another issuer and a new signature. Both arguments are in DER
+    /// format.
+    fn replace_issuer(
+        &self,
+        certificate: &[u8],
+        issuer: &[u8],
+    ) -> io::Result<CertificateDer<'static>> {
+        let mut parts = split_sequence(certificate)?;
+        let mut fields = split_sequence(&parts[SIGNED_PART])?;
+        fields[ISSUER_FIELD] = issuer.to_vec();
+        parts[SIGNED_PART] = join_sequence(&fields);
+
+        let signature = self.key.sign(&parts[SIGNED_PART]).map_err(io::Error::other)?;
+        parts[SIGNATURE_PART] = yasna::construct_der(|writer| {
             writer.write_bitvec_bytes(&signature, 8 * signature.len())
         });
-        Ok(join(&parts).into())
+        Ok(join_sequence(&parts).into())
     }
 
     /// Replaces a certificate with one from this CA that has the same names and key.
@@ -235,4 +239,20 @@ impl Authority {
         let names = Names::of(&read_certificates(certificate)?[0]);
         replace(certificate, &self.issue(&names, &Key::read(key)?, year)?)
     }
+}
+
+/// Splits a DER sequence into its encoded fields.
+fn split_sequence(sequence: &[u8]) -> yasna::ASN1Result<Vec<Vec<u8>>> {
+    yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))
+}
+
+/// Joins encoded fields into a DER sequence.
+fn join_sequence(fields: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|sequence| {
+            for field in fields {
+                sequence.next().write_der(field);
+            }
+        });
+    })
 }

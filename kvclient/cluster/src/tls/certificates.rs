@@ -66,7 +66,8 @@ fn open_authority(folder: &Path) -> io::Result<Authority> {
 /// Returns an error if a file already exists or cannot be written.
 pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(folder)?;
-    let (ca, ca_key) = (folder.join("ca.pem"), folder.join("ca-key.pem"));
+    let ca = folder.join("ca.pem");
+    let ca_key = folder.join("ca-key.pem");
     let mut created = Vec::new();
     if !ca.exists() {
         let authority = Authority::generate(year)?;
@@ -75,16 +76,20 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
         write_new(&ca, &authority.certificate_pem(), false)?;
         created.extend([ca, ca_key]);
     }
+
     let authority = open_authority(folder)?;
     for holder in holders {
         let key = Key::generate()?;
         let certificate = authority.issue(&holder.names(), &key, year)?;
-        let files = [holder.certificate_path(folder), holder.key_path(folder)];
-        write_new(&files[1], &key.pem, true)?;
-        // A key without a certificate would block the next attempt.
-        write_new(&files[0], &certificate, false)
-            .inspect_err(|_| drop(fs::remove_file(&files[1])))?;
-        created.extend(files);
+        let certificate_path = holder.certificate_path(folder);
+        let key_path = holder.key_path(folder);
+        write_new(&key_path, &key.pem, true)?;
+        if let Err(error) = write_new(&certificate_path, &certificate, false) {
+            // Remove the key: without a certificate, it would block the next attempt.
+            let _ = fs::remove_file(&key_path);
+            return Err(error);
+        }
+        created.extend([certificate_path, key_path]);
     }
     Ok(created)
 }
@@ -149,33 +154,49 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
         renew_authority(folder, year)?;
         authority = open_authority(folder)?;
     }
+
     for holder in holders {
-        let certificate = holder.certificate_path(folder);
-        let key = holder.key_path(folder);
-        let files = Files {
-            authority: folder.join("ca.pem"),
-            certificate: certificate.clone(),
-            key: key.clone(),
-        };
-        if Tls::open(files).is_ok_and(|tls| tls.is_valid()) {
-            let is_outdated =
-                is_due(&certificate, year)? || Holder::read(folder, &holder.name)? != *holder;
-            if !is_outdated || !authority.has_issued(&certificate) {
-                continue;
-            }
+        if needs_certificate(folder, holder, &authority, year)? {
+            let key = read_or_create_key(&holder.key_path(folder))?;
+            let certificate = authority.issue(&holder.names(), &key, year)?;
+            replace(&holder.certificate_path(folder), &certificate)?;
         }
-        let key = match Key::read(&key) {
-            // The key is missing or damaged. After any other error, it may still be good.
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Other) => {
-                let new_key = Key::generate()?;
-                replace(&key, &new_key.pem)?;
-                new_key
-            }
-            key => key?,
-        };
-        replace(&certificate, &authority.issue(&holder.names(), &key, year)?)?;
     }
     Ok(())
+}
+
+/// Whether [`keep_current`] must replace the holder's certificate.
+fn needs_certificate(
+    folder: &Path,
+    holder: &Holder,
+    authority: &Authority,
+    year: i32,
+) -> io::Result<bool> {
+    let certificate = holder.certificate_path(folder);
+    let files = Files {
+        authority: folder.join("ca.pem"),
+        certificate: certificate.clone(),
+        key: holder.key_path(folder),
+    };
+    if !Tls::open(files).is_ok_and(|tls| tls.is_valid()) {
+        return Ok(true);
+    }
+
+    let is_outdated = is_due(&certificate, year)? || Holder::read(folder, &holder.name)? != *holder;
+    Ok(is_outdated && authority.has_issued(&certificate))
+}
+
+/// Reads a key, or writes a new one if it is missing or damaged. After any other error, the key may
+/// still be good, so it stays.
+fn read_or_create_key(path: &Path) -> io::Result<Key> {
+    match Key::read(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Other) => {
+            let key = Key::generate()?;
+            replace(path, &key.pem)?;
+            Ok(key)
+        }
+        result => result,
+    }
 }
 
 /// Extends the certificate of the authority in `folder`. Its key stays the same, so copies of the
@@ -223,7 +244,8 @@ pub fn current_year() -> i32 {
 /// # Errors
 /// Returns an error if the file exists or cannot be written.
 pub fn write_new(path: &Path, text: &str, secret: bool) -> io::Result<()> {
-    let written = if secret { private::options() } else { File::options() }
+    let mut options = if secret { private::options() } else { File::options() };
+    let written = options
         .write(true)
         .create_new(true)
         .open(path)

@@ -10,6 +10,7 @@ use crate::tls::{Expiry, KeyId, PeerCertificate, server_name};
 use portable_tokio::time::Instant;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, ServerConfig};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -61,12 +62,45 @@ pub enum TlsError {
 /// The configuration derived from the files.
 pub(super) struct Config {
     connector: TlsConnector,
-    /// The acceptors, by whether they negotiate an HTTP version and whether a client certificate is
-    /// optional.
-    acceptors: Option<[[TlsAcceptor; 2]; 2]>,
+    /// `None` for a client without a certificate.
+    acceptors: Option<Acceptors>,
     chain: Vec<CertificateDer<'static>>,
     expiry: Expiry,
     pub(super) verifier: Verifier,
+}
+
+/// An acceptor for each combination of [`AcceptOptions`].
+struct Acceptors {
+    required: TlsAcceptor,
+    required_http2: TlsAcceptor,
+    optional: TlsAcceptor,
+    optional_http2: TlsAcceptor,
+}
+
+impl Acceptors {
+    /// Takes the configurations in which a client certificate is required and optional.
+    fn new(required: ServerConfig, optional: ServerConfig) -> Acceptors {
+        Acceptors {
+            required_http2: http2_acceptor(required.clone()),
+            optional_http2: http2_acceptor(optional.clone()),
+            required: Arc::new(required).into(),
+            optional: Arc::new(optional).into(),
+        }
+    }
+
+    fn get(&self, options: AcceptOptions) -> &TlsAcceptor {
+        match options {
+            AcceptOptions { optional_certificate: false, http2: false } => &self.required,
+            AcceptOptions { optional_certificate: false, http2: true } => &self.required_http2,
+            AcceptOptions { optional_certificate: true, http2: false } => &self.optional,
+            AcceptOptions { optional_certificate: true, http2: true } => &self.optional_http2,
+        }
+    }
+}
+
+fn http2_acceptor(mut config: ServerConfig) -> TlsAcceptor {
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Arc::new(config).into()
 }
 
 struct Inner {
@@ -80,6 +114,36 @@ struct LoadedConfig {
     checked_at: Instant,
     /// The most recently logged reason for rejecting the current files.
     last_rejection: Option<String>,
+}
+
+impl LoadedConfig {
+    /// Loads the files again if they have changed. If they are unusable, keeps the configuration.
+    fn reload(&mut self, files: &Files) {
+        let file_checksums = checksums(files);
+        if file_checksums == self.file_checksums {
+            return;
+        }
+
+        match configure(files).and_then(|config| self.config.replace_with(config, files)) {
+            Ok(config) => {
+                self.config = Arc::new(config);
+                self.file_checksums = file_checksums;
+                self.last_rejection = None;
+                tracing::info!("new certificates loaded; they apply to new connections");
+            }
+            // Files are replaced one at a time, so they may not match yet. Keep the old checksums
+            // so that the next check tries again, and log each reason only once.
+            Err(error) => {
+                let reason = error.to_string();
+                if self.last_rejection.as_ref() != Some(&reason) {
+                    tracing::error!(
+                        "cannot use the new certificates; keeping the previous ones: {reason}"
+                    );
+                    self.last_rejection = Some(reason);
+                }
+            }
+        }
+    }
 }
 
 /// The TLS configuration of one server or client. Clones share it.
@@ -134,21 +198,19 @@ impl Tls {
     pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
         let Files { authority, certificate, .. } = &self.inner.files;
         let config = self.config();
-        let invalid_file_error =
-            |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
         let name = server_name(&server);
         if !is_valid_for(&config.chain[0], &name) {
-            return invalid_file_error(wrong_server_message(&config.chain[0], &name));
+            return Err(unusable_file(certificate, wrong_server_message(&config.chain[0], &name)));
         }
+
+        let names = BTreeSet::from([name]);
+        let problems =
+            config.verifier.find_problems(&config.chain, &names, authority, UnixTime::now());
         let wrong_authority = wrong_authority_message(authority);
-        match config
-            .verifier
-            .find_problems(&config.chain, &BTreeSet::from([name]), authority, UnixTime::now())
-            .take(&wrong_authority)
-        {
-            Some(reason) => invalid_file_error(reason),
-            None => Ok(()),
+        if problems.contains(&wrong_authority) {
+            return Err(unusable_file(certificate, wrong_authority));
         }
+        Ok(())
     }
 
     /// Returns whether servers that trust the same CAs would accept the certificate now.
@@ -177,29 +239,7 @@ impl Tls {
         let mut loaded = loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.checked_at.elapsed() >= CHECK_INTERVAL {
             loaded.checked_at = Instant::now();
-            let file_checksums = checksums(files);
-            if file_checksums != loaded.file_checksums {
-                // Files are replaced one at a time, so they may not match yet.
-                match configure(files).and_then(|config| loaded.config.replace_with(config, files))
-                {
-                    Ok(config) => {
-                        loaded.config = Arc::new(config);
-                        loaded.file_checksums = file_checksums;
-                        loaded.last_rejection = None;
-                        tracing::info!("new certificates loaded; they apply to new connections");
-                    }
-                    Err(error) => {
-                        let error = Some(error.to_string());
-                        if loaded.last_rejection != error {
-                            tracing::error!(
-                                "cannot use the new certificates; keeping the previous ones: {}",
-                                error.as_deref().unwrap_or_default()
-                            );
-                            loaded.last_rejection = error;
-                        }
-                    }
-                }
-            }
+            loaded.reload(files);
         }
         loaded.config.clone()
     }
@@ -273,9 +313,7 @@ impl Tls {
             .acceptors
             .as_ref()
             .ok_or_else(|| io::Error::other("a server needs a certificate"))?;
-        let acceptor =
-            &acceptors[usize::from(options.http2)][usize::from(options.optional_certificate)];
-        let stream = acceptor.accept(open(socket).await?).await?;
+        let stream = acceptors.get(options).accept(open(socket).await?).await?;
         let certificate = PeerCertificate::of(stream.get_ref().1);
         Ok((stream, certificate))
     }
@@ -304,9 +342,7 @@ impl Config {
             )
         };
         match find_problems(&new).difference(&find_problems(self)).next() {
-            Some(reason) => {
-                Err(TlsError::Unfit { path: files.certificate.clone(), why: reason.clone() })
-            }
+            Some(reason) => Err(unusable_file(&files.certificate, reason)),
             None => Ok(new),
         }
     }
@@ -337,67 +373,66 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Ok(certificates)
 }
 
+fn unusable_file(path: &Path, reason: impl std::fmt::Display) -> TlsError {
+    TlsError::Unfit { path: path.to_owned(), why: reason.to_string() }
+}
+
+/// Describes why rustls has rejected the certificate together with its key.
+fn certificate_error(files: &Files, error: &rustls::Error) -> TlsError {
+    if let rustls::Error::InconsistentKeys(_) = error {
+        let reason = format!("the certificate does not match the key in {}", files.key.display());
+        return unusable_file(&files.certificate, reason);
+    }
+    unusable_file(&files.certificate, error)
+}
+
+/// Reads the files and builds the configuration for both ends of a connection.
 fn configure(files: &Files) -> Result<Config, TlsError> {
-    let invalid_file_error =
-        |path: &Path, reason: String| TlsError::Unfit { path: path.to_owned(), why: reason };
     let authorities = certificates(&files.authority)?;
-    let verifier = Verifier::new(&authorities)
-        .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?;
-    let provider = provider();
-    let client_config = ClientConfig::builder_with_provider(provider.clone())
+    let verifier =
+        Verifier::new(&authorities).map_err(|error| unusable_file(&files.authority, error))?;
+    let client_builder = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?
+        .map_err(|error| unusable_file(&files.authority, error))?
         .with_webpki_verifier(verifier.server_verifier.clone());
+
+    // A client without a certificate can only connect, and only its CA can expire.
     if files.certificate.as_os_str().is_empty() {
         let expiry = expiry_times(&authorities, &authorities)
-            .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?;
-        let connector = Arc::new(client_config.with_no_client_auth()).into();
+            .map_err(|error| unusable_file(&files.authority, error))?;
+        let connector = Arc::new(client_builder.with_no_client_auth()).into();
         return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry, verifier });
     }
 
     let chain = certificates(&files.certificate)?;
     let expiry = expiry_times(&chain, &authorities)
-        .map_err(|error| invalid_file_error(&files.certificate, error.to_string()))?;
+        .map_err(|error| unusable_file(&files.certificate, error))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
-    let certificate_error = |error: rustls::Error| {
-        let is_key_mismatch = matches!(error, rustls::Error::InconsistentKeys(_));
-        let mismatch_message =
-            || format!("the certificate does not match the key in {}", files.key.display());
-        invalid_file_error(
-            &files.certificate,
-            if is_key_mismatch { mismatch_message() } else { error.to_string() },
-        )
-    };
 
-    let client_config = client_config
+    // Present the same certificate as a client and as a server.
+    let client_config = client_builder
         .with_client_auth_cert(chain.clone(), key.clone_key())
-        .map_err(certificate_error)?;
-    let server_config = |verifier| {
-        ServerConfig::builder_with_provider(provider.clone())
-            .with_safe_default_protocol_versions()
-            .and_then(|config| {
-                config
-                    .with_client_cert_verifier(verifier)
-                    .with_single_cert(chain.clone(), key.clone_key())
-            })
-            .map_err(certificate_error)
-    };
-    let acceptors = [
-        server_config(verifier.client_verifier.clone())?,
-        server_config(verifier.optional_client_verifier.clone())?,
-    ];
-    let mut http2_acceptors = acceptors.clone();
-    for config in &mut http2_acceptors {
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    }
+        .map_err(|error| certificate_error(files, &error))?;
+    let required = server_config(&verifier.client_verifier, &chain, &key)
+        .map_err(|error| certificate_error(files, &error))?;
+    let optional = server_config(&verifier.optional_client_verifier, &chain, &key)
+        .map_err(|error| certificate_error(files, &error))?;
     Ok(Config {
         connector: Arc::new(client_config).into(),
-        acceptors: Some(
-            [acceptors, http2_acceptors]
-                .map(|configs| configs.map(|config| Arc::new(config).into())),
-        ),
+        acceptors: Some(Acceptors::new(required, optional)),
         chain,
         expiry,
         verifier,
     })
+}
+
+fn server_config(
+    client_verifier: &Arc<dyn ClientCertVerifier>,
+    chain: &[CertificateDer<'static>],
+    key: &PrivateKeyDer<'static>,
+) -> Result<ServerConfig, rustls::Error> {
+    ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(client_verifier.clone())
+        .with_single_cert(chain.to_vec(), key.clone_key())
 }

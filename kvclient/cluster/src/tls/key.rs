@@ -43,22 +43,27 @@ impl Key {
     }
 
     pub(crate) fn parse(pem: String) -> io::Result<Key> {
-        let load = || {
-            let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;
-            let key = rustls::crypto::ring::sign::any_supported_type(&der).ok()?;
-            let (signer, algorithm) = ALGORITHMS
-                .into_iter()
-                .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[scheme])?, algorithm)))?;
-            let info = key.public_key()?;
-            let public =
-                SubjectPublicKeyInfo::from_der(&info).ok()?.1.subject_public_key.data.to_vec();
-            Some(Key { pem: pem.clone(), signer, algorithm, public_key: public })
-        };
-        load().ok_or_else(|| {
+        Key::load(pem).ok_or_else(|| {
             io::Error::other(
                 "expected an RSA, P-256, P-384 or Ed25519 key in PEM format, without a passphrase",
             )
         })
+    }
+
+    /// Returns `None` unless the text contains a key for one of the [`ALGORITHMS`].
+    fn load(pem: String) -> Option<Key> {
+        let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;
+        let key = rustls::crypto::ring::sign::any_supported_type(&der).ok()?;
+        let encoded_info = key.public_key()?;
+        let (_, info) = SubjectPublicKeyInfo::from_der(&encoded_info).ok()?;
+        let public_key = info.subject_public_key.data.to_vec();
+
+        for (scheme, algorithm) in ALGORITHMS {
+            if let Some(signer) = key.choose_scheme(&[scheme]) {
+                return Some(Key { pem, signer, algorithm, public_key });
+            }
+        }
+        None
     }
 }
 

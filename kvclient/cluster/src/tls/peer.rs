@@ -85,14 +85,14 @@ impl Trust {
     pub fn holds(&mut self) -> bool {
         let Some(PeerCertificate { chain, verified_at }) = &self.certificate else { return true };
         let config = self.tls.config();
-        let is_valid =
-            self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
-                || config
-                    .verifier
-                    .client_verifier
-                    .verify_client_cert(&chain[0], &chain[1..], *verified_at)
-                    .is_ok();
-        self.accepted_by = is_valid.then_some(config);
+        if self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config)) {
+            return true;
+        }
+
+        // Verify as of the time of the handshake, so that an expiry since then does not count.
+        let verifier = &config.verifier.client_verifier;
+        let is_valid = verifier.verify_client_cert(&chain[0], &chain[1..], *verified_at).is_ok();
+        self.accepted_by = if is_valid { Some(config) } else { None };
         is_valid
     }
 

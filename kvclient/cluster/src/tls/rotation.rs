@@ -17,7 +17,7 @@ use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The names of the certificates that `kv` uses by default, in order of preference.
 pub const DEFAULT_CLIENTS: [&str; 2] = ["kv", "root"];
@@ -67,17 +67,23 @@ impl RotationStatus {
         let Ok(new_authority) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else {
             return false;
         };
+
+        // The client must trust the new CA.
         let trusted = read_certificates(&files.authority).unwrap_or_default();
+        if !trusted.iter().any(|certificate| is_issued_by(certificate, &new_authority)) {
+            return true;
+        }
+
+        // With the new CA's key in the same directory, a server replaces the certificate.
         let authority =
             Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
-        let has_key = authority.is_ok_and(|authority| authority.is_own_certificate(&new_authority));
-        let is_old = |certificate: &CertificateDer<'_>| {
-            !is_issued_by(certificate, &new_authority)
-                && !Names::of(certificate).is_server()
-                && !has_key
-        };
-        !trusted.iter().any(|certificate| is_issued_by(certificate, &new_authority))
-            || read_certificates(&files.certificate).is_ok_and(|chain| is_old(&chain[0]))
+        if authority.is_ok_and(|authority| authority.is_own_certificate(&new_authority)) {
+            return false;
+        }
+
+        // Otherwise, a client's certificate must already be from the new CA.
+        let Ok(chain) = read_certificates(&files.certificate) else { return false };
+        !is_issued_by(&chain[0], &new_authority) && !Names::of(&chain[0]).is_server()
     }
 }
 
@@ -117,42 +123,53 @@ impl IssuerFiles {
     /// # Errors
     /// Returns an error if a file cannot be read or written.
     pub fn advance(&self, new_authority: &Authority, step: Step) -> io::Result<()> {
-        let Files { authority, certificate, key } = &self.files;
-        let reissue = |certificate: &PathBuf, key: &PathBuf| {
-            if new_authority.has_issued(certificate) {
-                Ok(())
-            } else {
-                new_authority.reissue(certificate, key, current_year())
-            }
-        };
         if step >= Step::TrustsBoth {
-            let trusted = read_certificates(authority)?;
-            if !trusted.iter().any(|certificate| new_authority.is_own_certificate(certificate)) {
-                replace(
-                    authority,
-                    &to_pem([&new_authority.certificate].into_iter().chain(&trusted)),
-                )?;
-            }
-            let key = new_authority
-                .shareable_key()
-                .ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
-            replace(&self.authority_key, &key.0)?;
+            self.trust_both(new_authority)?;
         }
         if step >= Step::Switched {
-            reissue(certificate, key)?;
-            // This keeps `kv` working on the server's machine. Any earlier, and some servers might
-            // not accept it yet.
-            for client in DEFAULT_CLIENTS {
-                let path_with =
-                    |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
-                if path_with("").exists() && path_with("-key").exists() {
-                    reissue(&path_with(""), &path_with("-key"))?;
-                }
-            }
+            self.switch_certificates(new_authority)?;
         }
         if step >= Step::Finished {
-            replace(authority, &new_authority.certificate_pem())?;
+            replace(&self.files.authority, &new_authority.certificate_pem())?;
         }
         Ok(())
     }
+
+    /// Adds the new CA to the trusted ones, and then stores its key.
+    fn trust_both(&self, new_authority: &Authority) -> io::Result<()> {
+        let trusted = read_certificates(&self.files.authority)?;
+        if !trusted.iter().any(|certificate| new_authority.is_own_certificate(certificate)) {
+            let both = to_pem([&new_authority.certificate].into_iter().chain(&trusted));
+            replace(&self.files.authority, &both)?;
+        }
+
+        let key = new_authority
+            .shareable_key()
+            .ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
+        replace(&self.authority_key, &key.0)
+    }
+
+    /// Replaces the certificates of the server and of the default clients.
+    fn switch_certificates(&self, new_authority: &Authority) -> io::Result<()> {
+        reissue_if_needed(new_authority, &self.files.certificate, &self.files.key)?;
+
+        // Keep `kv` working on the server's machine. Before this step, some servers might not have
+        // accepted its new certificate.
+        for client in DEFAULT_CLIENTS {
+            let certificate = self.authority_key.with_file_name(format!("{client}.pem"));
+            let key = self.authority_key.with_file_name(format!("{client}-key.pem"));
+            if certificate.exists() && key.exists() {
+                reissue_if_needed(new_authority, &certificate, &key)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces a certificate with one from `authority`, unless it already is from there.
+fn reissue_if_needed(authority: &Authority, certificate: &Path, key: &Path) -> io::Result<()> {
+    if authority.has_issued(certificate) {
+        return Ok(());
+    }
+    authority.reissue(certificate, key, current_year())
 }

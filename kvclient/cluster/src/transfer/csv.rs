@@ -74,34 +74,64 @@ enum ColumnError {
     AmbiguousDelimiter,
 }
 
+/// The indexes of the key and value cells in a row.
+#[derive(Clone, Copy)]
+struct Columns {
+    key: usize,
+    value: usize,
+}
+
+/// The first row of a file, which determines how the others are read.
+struct FirstRow {
+    bytes: Vec<u8>,
+    delimiter: u8,
+    /// Its line number: 2 after a `sep=` line, otherwise 1.
+    line: u64,
+    /// Whether a `sep=` line precedes it.
+    has_delimiter_line: bool,
+}
+
+/// Reads the first row, and determines the delimiter unless the user has specified it.
+fn read_first_row<E>(
+    input: &mut impl BufRead,
+    delimiter: Option<u8>,
+) -> Result<FirstRow, ReadError<E>> {
+    let bytes = read_line(input, 1)?;
+
+    // Spreadsheets declare the delimiter on a separate line.
+    if let [b's', b'e', b'p', b'=', declared] = *bytes.trim_ascii_end() {
+        let bytes = read_line(input, 2)?;
+        let delimiter = delimiter.unwrap_or(declared);
+        return Ok(FirstRow { bytes, delimiter, line: 2, has_delimiter_line: true });
+    }
+
+    let delimiter = match delimiter {
+        Some(delimiter) => delimiter,
+        None => find_delimiter(&bytes).map_err(|error| invalid(1, &error.to_string()))?,
+    };
+    Ok(FirstRow { bytes, delimiter, line: 1, has_delimiter_line: false })
+}
+
+/// Passes the entry in each row to `on_entry`.
 pub(crate) fn read<E>(
     mut input: impl BufRead,
     delimiter: Option<u8>,
     evidence: FormatEvidence,
     mut on_entry: impl FnMut(Entry) -> Result<(), ReadError<E>>,
 ) -> Result<(), ReadError<E>> {
-    let mut first = read_line(&mut input, 1)?;
-    // Spreadsheets declare the delimiter on a separate line.
-    let (delimiter_line, before) = match first.trim_ascii_end() {
-        [b's', b'e', b'p', b'=', delimiter] => (Some(*delimiter), 1),
-        _ => (None, 0),
-    };
-    if delimiter_line.is_some() {
-        first = read_line(&mut input, 2)?;
-    }
-    let delimiter = match delimiter.or(delimiter_line) {
-        Some(delimiter) => delimiter,
-        None => find_delimiter(&first).map_err(|error| invalid(before + 1, &error.to_string()))?,
-    };
+    let FirstRow { bytes: first_row, delimiter, line: first_line, has_delimiter_line } =
+        read_first_row(&mut input, delimiter)?;
 
-    let names = parse_row(&first, delimiter);
+    // A header or a `sep=` line proves that the file is CSV.
+    let names = parse_row(&first_row, delimiter);
     let header_columns = parse_header(&names);
-    let is_certain = header_columns.is_some() || delimiter_line.is_some();
+    let is_certain = header_columns.is_some() || has_delimiter_line;
     // With `key, value`, the space is part of the delimiter.
     let has_leading_spaces =
         header_columns.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
 
-    let mut text = QuoteChecker::new(Cursor::new(first).chain(input), delimiter, before + 1);
+    // Parse from the first row again, and check the quotes on the way.
+    let mut text = QuoteChecker::new(Cursor::new(first_row).chain(input), delimiter, first_line);
     if header_columns.is_none() {
         text.reject_leading_spaces(if is_certain || evidence == FormatEvidence::Declared {
             LEADING_SPACE_MESSAGE
@@ -111,18 +141,19 @@ pub(crate) fn read<E>(
     }
 
     let mut rows = builder(delimiter).from_reader(text);
-    for row in rows.byte_records().skip(usize::from(header_columns.is_some())) {
+    let header_rows = if header_columns.is_some() { 1 } else { 0 };
+    for row in rows.byte_records().skip(header_rows) {
         let row = row.map_err(|error| ReadError::Invalid(error.to_string()))?;
-        let line = before + row.position().map_or(0, csv::Position::line);
+        let line = first_line - 1 + row.position().map_or(0, csv::Position::line);
         // Spreadsheet exports can contain empty rows.
         if used_columns(&row) == 0 {
             continue;
         }
 
-        let (key, value) = key_value_columns(&row, header_columns, used_columns(&names), delimiter)
+        let columns = key_value_columns(&row, header_columns, used_columns(&names), delimiter)
             .map_err(|error| invalid(line, &error.to_string()))?;
-        let key = cell_text(&row, key, has_leading_spaces);
-        let value = cell_text(&row, value, has_leading_spaces);
+        let key = cell_text(&row, columns.key, has_leading_spaces);
+        let value = cell_text(&row, columns.value, has_leading_spaces);
         let (Some(key), Some(value)) = (key, value) else {
             return Err(invalid(line, "not valid UTF-8 or UTF-16. Save the file as UTF-8"));
         };
@@ -161,22 +192,22 @@ fn cell_text(row: &ByteRecord, column: usize, has_leading_spaces: bool) -> Optio
 /// `expected` is the number of columns in the header.
 fn key_value_columns(
     row: &ByteRecord,
-    header_columns: Option<(usize, usize)>,
+    header_columns: Option<Columns>,
     expected: usize,
     delimiter: u8,
-) -> Result<(usize, usize), ColumnError> {
+) -> Result<Columns, ColumnError> {
     let found = used_columns(row);
     match header_columns {
         Some(_) if found > expected => {
             Err(ColumnError::MoreThanHeader { expected, found, delimiter })
         }
-        Some((key, value)) if row.len() <= key.max(value) => {
+        Some(Columns { key, value }) if row.len() <= key.max(value) => {
             Err(ColumnError::FewerThanHeader { expected, found: row.len() })
         }
         Some(columns) => Ok(columns),
         None if found > 2 => Err(ColumnError::MoreThanTwoColumns { found, delimiter }),
         None if row.len() < 2 => Err(ColumnError::FewerThanTwoColumns { found }),
-        None => Ok((0, 1)),
+        None => Ok(Columns { key: 0, value: 1 }),
     }
 }
 
@@ -209,10 +240,10 @@ fn used_columns(row: &ByteRecord) -> usize {
 }
 
 /// Returns the indexes of the key and value columns if this row is a header.
-fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
+fn parse_header(row: &ByteRecord) -> Option<Columns> {
     let column_of =
         |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
-    Some((column_of(b"key")?, column_of(b"value")?))
+    Some(Columns { key: column_of(b"key")?, value: column_of(b"value")? })
 }
 
 /// Detects the delimiter in this line.

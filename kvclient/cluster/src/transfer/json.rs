@@ -88,7 +88,7 @@ pub(crate) fn read<E>(
 
 fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Result<()> {
     let mut json = serde_json::Deserializer::from_reader(input);
-    // More data follows.
+    // `end` fails as long as another top-level item follows.
     while json.end().is_err() {
         if let FlatObjectState::Likely { .. } = entries.flat {
             let records = "the file contains multiple objects, so it may consist of records in an \
@@ -176,6 +176,7 @@ impl<'de> DeserializeSeed<'de> for ItemSeed<'_, '_> {
 #[derive(Default)]
 struct Fields {
     key: Option<String>,
+    /// `None` if the field is missing; `Some(None)` if it is null.
     value: Option<Option<String>>,
     /// Whether the object has several keys or several values.
     has_duplicates: bool,
@@ -209,79 +210,34 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let may_be_keys =
-            self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible);
-        let mut fields = Fields { text_fields: may_be_keys.then(Vec::new), ..Fields::default() };
+        // Only the file's first top-level item can be a flat object.
+        let mut fields = Fields::default();
+        if self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible) {
+            fields.text_fields = Some(Vec::new());
+        }
+
         while let Some(name) = map.next_key::<String>()? {
-            fields.has_duplicates |= match name.as_str() {
-                "key" | "keyBase64" | "Key" => fields.key.is_some(),
-                "value" | "valueBase64" | "Value" => fields.value.is_some(),
-                _ => false,
-            };
-            let text = match name.as_str() {
-                "keys" => {
-                    let text = map.next_value_seed(KeysSeed { entries: self.entries })?;
-                    fields.is_export |= text.is_none();
-                    text
+            match fields.read_field(&name, &mut map, self.entries)? {
+                // Remember the field in case the object turns out to be flat.
+                FieldContent::Text(text) => {
+                    if let Some(text_fields) = &mut fields.text_fields {
+                        text_fields.push((name, text));
+                    }
                 }
-                "kvs" => {
-                    map.next_value_seed(ItemSeed { entries: self.entries, is_top_level: false })?;
-                    fields.is_export = true;
-                    fields.producer = Producer::Etcd;
-                    None
+                FieldContent::NotText => fields.text_fields = None,
+                // Only a flat object can have an unknown field.
+                FieldContent::Unread => {
+                    return match fields.text_fields {
+                        Some(earlier_fields) => self.entries.read_flat(earlier_fields, name, map),
+                        None => Err(de::Error::custom(ImportError::UnexpectedField(name))),
+                    };
                 }
-                "key" | "keyBase64" => {
-                    fields.is_key_encoded = name == "keyBase64";
-                    fields.key = map.next_value_seed(StringSeed::new("the key"))?;
-                    fields.key.clone()
-                }
-                "value" | "valueBase64" => {
-                    fields.is_value_encoded = name == "valueBase64";
-                    // Consul writes null for an empty value.
-                    fields.value =
-                        Some(map.next_value_seed(StringSeed {
-                            subject: "the value",
-                            allows_null: true,
-                        })?);
-                    fields.value.clone().flatten()
-                }
-                "Key" => {
-                    fields.key = map.next_value()?;
-                    fields.foreign_field = Some(name.clone());
-                    fields.key.clone()
-                }
-                "Value" => {
-                    fields.value = Some(map.next_value()?);
-                    fields.foreign_field = Some(name.clone());
-                    fields.value.clone().flatten()
-                }
-                "index" => into_string(map.next_value()?),
-                "flags" | "CreateIndex" | "ModifyIndex" => {
-                    fields.producer = Producer::Consul;
-                    into_string(map.next_value()?)
-                }
-                "create_revision" | "mod_revision" => {
-                    fields.producer = Producer::Etcd;
-                    into_string(map.next_value()?)
-                }
-                "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace"
-                | "partition" | "version" | "lease" | "header" | "count" | "more" => {
-                    fields.foreign_field = Some(name.clone());
-                    into_string(map.next_value()?)
-                }
-                _ => match fields.text_fields {
-                    Some(before) => return self.entries.read_flat(before, name, map),
-                    None => return Err(de::Error::custom(ImportError::UnexpectedField(name))),
-                },
-            };
-            match (&mut fields.text_fields, text) {
-                (Some(texts), Some(text)) => texts.push((name, text)),
-                _ => fields.text_fields = None,
             }
         }
 
+        // All names were known. Without a key or a value, an object of text fields is still flat.
+        // With only one of the two, it may be an incomplete entry, which `finish` reports.
         match fields.text_fields.take() {
-            // A single field may be an incomplete entry.
             Some(texts) if fields.key.is_none() && fields.value.is_none() && !texts.is_empty() => {
                 for (key, value) in texts {
                     self.entries.add_flat(key, value).map_err(de::Error::custom)?;
@@ -293,7 +249,90 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     }
 }
 
+/// What [`Fields::read_field`] has found in a field.
+enum FieldContent {
+    Text(String),
+    NotText,
+    /// No format defines the field's name, so its value has not been read.
+    Unread,
+}
+
 impl Fields {
+    /// Reads and records the value of a field that one of the formats defines. The entries within
+    /// `keys` and `kvs` are emitted at once.
+    fn read_field<'de, A: MapAccess<'de>>(
+        &mut self,
+        name: &str,
+        map: &mut A,
+        entries: &mut EntryReceiver<'_>,
+    ) -> Result<FieldContent, A::Error> {
+        self.has_duplicates |= match name {
+            "key" | "keyBase64" | "Key" => self.key.is_some(),
+            "value" | "valueBase64" | "Value" => self.value.is_some(),
+            _ => false,
+        };
+
+        let text = match name {
+            // The fields of an export.
+            "keys" => {
+                let text = map.next_value_seed(KeysSeed { entries })?;
+                self.is_export |= text.is_none();
+                text
+            }
+            "kvs" => {
+                map.next_value_seed(ItemSeed { entries, is_top_level: false })?;
+                self.is_export = true;
+                self.producer = Producer::Etcd;
+                None
+            }
+            "index" => into_string(map.next_value()?),
+
+            // The fields of an entry.
+            "key" | "keyBase64" => {
+                self.is_key_encoded = name == "keyBase64";
+                self.key = map.next_value_seed(StringSeed::new("the key"))?;
+                self.key.clone()
+            }
+            "value" | "valueBase64" => {
+                self.is_value_encoded = name == "valueBase64";
+                // Consul writes null for an empty value.
+                let seed = StringSeed { subject: "the value", allows_null: true };
+                self.value = Some(map.next_value_seed(seed)?);
+                self.value.clone().flatten()
+            }
+
+            // Fields that identify the producer.
+            "flags" | "CreateIndex" | "ModifyIndex" => {
+                self.producer = Producer::Consul;
+                into_string(map.next_value()?)
+            }
+            "create_revision" | "mod_revision" => {
+                self.producer = Producer::Etcd;
+                into_string(map.next_value()?)
+            }
+
+            // Fields that are valid only if another field identifies the producer.
+            "Key" => {
+                self.key = map.next_value()?;
+                self.foreign_field = Some(name.to_owned());
+                self.key.clone()
+            }
+            "Value" => {
+                self.value = Some(map.next_value()?);
+                self.foreign_field = Some(name.to_owned());
+                self.value.clone().flatten()
+            }
+            "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace"
+            | "partition" | "version" | "lease" | "header" | "count" | "more" => {
+                self.foreign_field = Some(name.to_owned());
+                into_string(map.next_value()?)
+            }
+
+            _ => return Ok(FieldContent::Unread),
+        };
+        Ok(text.map_or(FieldContent::NotText, FieldContent::Text))
+    }
+
     /// Emits the object if it is an entry.
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), ImportError> {
         if self.has_duplicates {
@@ -371,14 +410,18 @@ impl EntryReceiver<'_> {
 /// Whether the fields of an object include `key` and `value`, or one of them and a misspelling of
 /// the other.
 fn resembles_entry(fields: &[AnyEntry]) -> bool {
-    let has_column = |name: &str, typos: usize| {
-        fields.iter().any(|field| {
-            matches!(field, AnyEntry::Text(Entry { key, .. })
-                if key.len() <= name.len() + typos && strsim::osa_distance(&key.to_lowercase(), name) <= typos)
-        })
-    };
-    (has_column("key", 0) && has_column("value", 2))
-        || (has_column("key", 1) && has_column("value", 0))
+    (has_field(fields, "key", 0) && has_field(fields, "value", 2))
+        || (has_field(fields, "key", 1) && has_field(fields, "value", 0))
+}
+
+/// Whether a field has this name, ignoring case and up to `max_typos` mistakes.
+fn has_field(fields: &[AnyEntry], name: &str, max_typos: usize) -> bool {
+    fields.iter().any(|field| {
+        let AnyEntry::Text(Entry { key, .. }) = field else { return false };
+        // Compare the lengths first, because the distance is costly for long keys.
+        key.len() <= name.len() + max_typos
+            && strsim::osa_distance(&key.to_lowercase(), name) <= max_typos
+    })
 }
 
 /// Returns the text if the value is a string.

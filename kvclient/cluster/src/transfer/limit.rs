@@ -16,19 +16,58 @@ const STRUCTURE_WEIGHT: usize = 64;
 )]
 pub(crate) struct TooLarge;
 
+/// Where in the JSON text the next byte is.
+#[derive(Clone, Copy)]
+enum Position {
+    /// Outside of strings.
+    Structure,
+    /// In a string.
+    String,
+    /// After the backslash of an escape sequence.
+    Escape,
+    /// In a `\uXXXX` escape sequence.
+    UnicodeEscape { digits_left: u8 },
+}
+
+impl Position {
+    /// Returns how much a byte at this position adds to the size of the entry. An escape sequence
+    /// counts as one byte, its backslash.
+    fn weight(self, byte: u8) -> usize {
+        match self {
+            Position::Structure if byte.is_ascii_whitespace() => 0,
+            Position::Structure => STRUCTURE_WEIGHT,
+            Position::String => 1,
+            Position::Escape | Position::UnicodeEscape { .. } => 0,
+        }
+    }
+
+    /// Returns the position after this byte.
+    fn after(self, byte: u8) -> Position {
+        match (self, byte) {
+            (Position::Structure, b'"') => Position::String,
+            (Position::String, b'"') => Position::Structure,
+            (Position::String, b'\\') => Position::Escape,
+            (Position::Structure | Position::String, _) => self,
+            (Position::Escape, b'u') => Position::UnicodeEscape { digits_left: 4 },
+            (Position::Escape | Position::UnicodeEscape { digits_left: 1 }, _) => Position::String,
+            (Position::UnicodeEscape { digits_left }, _) => {
+                Position::UnicodeEscape { digits_left: digits_left - 1 }
+            }
+        }
+    }
+}
+
 /// Passes JSON through until the current entry is too large.
 pub(crate) struct LimitedJson<'a, R> {
     input: R,
     /// The size of the current entry. The parser resets it after each one.
     size: &'a Cell<usize>,
-    is_quoted: bool,
-    /// The bytes left of an escape sequence, which counts as one. 5 stands for its letter.
-    escape: u8,
+    position: Position,
 }
 
 impl<'a, R> LimitedJson<'a, R> {
     pub(crate) fn new(input: R, size: &'a Cell<usize>) -> Self {
-        LimitedJson { input, size, is_quoted: false, escape: 0 }
+        LimitedJson { input, size, position: Position::Structure }
     }
 }
 
@@ -38,18 +77,9 @@ impl<R: Read> Read for LimitedJson<'_, R> {
             return Err(io::Error::other(TooLarge));
         }
         let count = self.input.read(buffer)?;
-        for byte in &buffer[..count] {
-            let weight;
-            (self.escape, weight) = match (self.escape, self.is_quoted, byte) {
-                (5, _, b'u') => (4, 0),
-                (5, ..) => (0, 0),
-                (1.., ..) => (self.escape - 1, 0),
-                (_, true, b'\\') => (5, 1),
-                (_, true, _) => (0, 1),
-                _ => (0, if byte.is_ascii_whitespace() { 0 } else { STRUCTURE_WEIGHT }),
-            };
-            self.is_quoted ^= *byte == b'"' && weight > 0;
-            self.size.set(self.size.get() + weight);
+        for &byte in &buffer[..count] {
+            self.size.set(self.size.get() + self.position.weight(byte));
+            self.position = self.position.after(byte);
         }
         Ok(count)
     }

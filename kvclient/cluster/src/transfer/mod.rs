@@ -50,11 +50,13 @@ impl Entry {
     /// # Errors
     /// Returns an error if the key or the value is empty.
     pub fn new(key: String, value: String) -> Result<Entry, EntryError> {
-        match (key.is_empty(), value.is_empty()) {
-            (true, _) => Err(EntryError::NoKey),
-            (_, true) => Err(EntryError::NoValue { key }),
-            _ => Ok(Entry { key, value }),
+        if key.is_empty() {
+            return Err(EntryError::NoKey);
         }
+        if value.is_empty() {
+            return Err(EntryError::NoValue { key });
+        }
+        Ok(Entry { key, value })
     }
 
     /// Creates an entry from a file, where the value may be empty.
