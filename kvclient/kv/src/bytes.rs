@@ -11,13 +11,17 @@ pub(crate) fn bytes_parser() -> impl TypedValueParser<Value = Bytes> {
 
 /// Formats a key for a message.
 pub(crate) fn quoted(key: &[u8]) -> String {
-    std::str::from_utf8(key)
-        .map_or_else(|_| format!("\"{}\"", key.escape_ascii()), |text| format!("{text:?}"))
+    match std::str::from_utf8(key) {
+        Ok(text) => format!("{text:?}"),
+        Err(_) => format!("\"{}\"", key.escape_ascii()),
+    }
 }
 
 /// Returns the key and value if the session-based client can write them: non-empty text of up to
 /// one megabyte. Such writes are preferred because they can be retried safely.
 pub(crate) fn as_text_pair<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a str, &'a str)> {
-    let fits = !value.is_empty() && key.len() + value.len() <= MAX_OPERATION_BYTES;
-    Some((std::str::from_utf8(key).ok()?, std::str::from_utf8(value).ok()?)).filter(|_| fits)
+    if value.is_empty() || key.len() + value.len() > MAX_OPERATION_BYTES {
+        return None;
+    }
+    Some((std::str::from_utf8(key).ok()?, std::str::from_utf8(value).ok()?))
 }

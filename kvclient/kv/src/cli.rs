@@ -266,6 +266,8 @@ enum Command {
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { servers, cluster: name, tls, user, timeout, consistency, trace, command } =
         arguments;
+
+    // These commands need no connection.
     match command {
         #[cfg(unix)]
         Command::Tls(TlsCommand::Init { folder, servers, owner }) => {
@@ -317,10 +319,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
     match result {
         Err(Failure::Cluster(reason)) if !is_status_command => {
-            // The protocol for plain writes cannot report that a login is required.
+            // Look for a better explanation. In particular, the protocol for plain writes cannot
+            // report that a login is required.
             let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
             let (login, reason) = tokio::join!(login, status::explain(&requester, reason));
-            login.unwrap_or(Ok(())).and(Err(Failure::Cluster(reason)))
+            match login {
+                Ok(Err(refusal)) => Err(refusal),
+                Ok(Ok(())) | Err(_) => Err(Failure::Cluster(reason)),
+            }
         }
         result => result,
     }

@@ -49,12 +49,16 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
     let token = requester
         .ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await)
         .await?;
-    let upgrade_message =
-        "cannot create a join token: the servers run an earlier version. Upgrade all of them";
-    print(&(token.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))?.to_text() + "\n"))?;
+    let Some(token) = token else {
+        let reason =
+            "cannot create a join token: the servers run an earlier version. Upgrade all of them";
+        return Err(Failure::Cluster(reason.to_owned()));
+    };
+    print(&(token.to_text() + "\n"))?;
+
     if std::io::stdout().is_terminal() {
         let ttl = humantime::format_duration(ttl);
-        let address = &requester.cluster.nodes()[0].0;
+        let (address, _) = &requester.cluster.nodes()[0];
         eprintln!(
             "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {address} \
              --cluster-token TOKEN"
@@ -88,6 +92,12 @@ pub(crate) async fn bootstrap(requester: &Requester, missing: Vec<Server>) -> Re
     print("cluster created\n")
 }
 
+/// How far a membership change has got.
+enum ChangeProgress {
+    Complete,
+    UnderWay,
+}
+
 /// Retries a membership change until it is complete. A new server may need a long time to receive
 /// all data; the leader aborts the change if there is no progress.
 async fn change_membership(
@@ -97,21 +107,27 @@ async fn change_membership(
     // Whether a leader may have started the change.
     let may_be_applied = Cell::new(false);
     loop {
-        let result = requester.ask(async |node| match request(node).await {
-            Ok(Ok(())) => Ok(Ok(false)),
-            Ok(Err(NodeError::UnderWay)) => Ok(Ok(true)),
+        let progress = requester.ask(async |node| match request(node).await {
+            Ok(Ok(())) => Ok(Ok(ChangeProgress::Complete)),
+            Ok(Err(NodeError::UnderWay)) => Ok(Ok(ChangeProgress::UnderWay)),
             Ok(Err(error)) => {
-                may_be_applied.set(may_be_applied.get() || error == NodeError::Unknown);
+                if error == NodeError::Unknown {
+                    may_be_applied.set(true);
+                }
                 Ok(Err(error))
             }
             Err(error) => {
-                may_be_applied.set(may_be_applied.get() || !matches!(error, RpcError::Send(_)));
+                // Only an error while sending proves that the server never saw the request.
+                if !matches!(error, RpcError::Send(_)) {
+                    may_be_applied.set(true);
+                }
                 Err(error)
             }
         });
-        match result.await {
-            Ok(false) => return Ok(()),
-            Ok(true) => may_be_applied.set(true),
+
+        match progress.await {
+            Ok(ChangeProgress::Complete) => return Ok(()),
+            Ok(ChangeProgress::UnderWay) => may_be_applied.set(true),
             Err(Failure::Cluster(_)) if may_be_applied.get() => {
                 return Err(Failure::Cluster(
                     "the leader failed before it replied, so the outcome of the membership change \
@@ -256,6 +272,8 @@ pub(crate) async fn leader_status(requester: &Requester) -> Result<NodeStatus, F
             if status.role == Role::Leader {
                 return Ok(Ok(status));
             }
+
+            // Ask the server that this one takes for the leader.
             let member =
                 status.members.into_iter().find(|member| Some(member.server) == status.leader);
             let Some(member) = member else { return Ok(Err(NodeError::NoLeader)) };

@@ -24,12 +24,13 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, close, getppid, getsid, setsid};
 use rustix::io::{FdFlags, fcntl_setfd};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Command, ExitCode};
+use std::process::{Child, Command, ExitCode};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
@@ -80,27 +81,21 @@ impl RunningCommand {
         // If the guard is killed, its descendants become children of this process.
         set_child_subreaper(true)?;
         let terminal = Terminal::save();
+
+        // Start the guard, and let it inherit the reading end of the pipe. Use `/proc/self/exe`,
+        // because the executable on disk may have been replaced by another version.
         let (reader, messages) = io::pipe()?;
         fcntl_setfd(&reader, FdFlags::empty())?;
-        // The executable on disk may have been replaced by another version.
-        let mut guard = Command::new("/proc/self/exe");
-        guard.arg0(GUARD_NAME).arg(reader.as_raw_fd().to_string());
-        let mut guard =
-            guard.envs(environment.iter().map(|(name, value)| (name, value))).spawn()?;
+        let guard = Command::new("/proc/self/exe")
+            .arg0(GUARD_NAME)
+            .arg(reader.as_raw_fd().to_string())
+            .envs(environment.iter().map(|(name, value)| (name, value)))
+            .spawn()?;
         drop(reader);
+
         let (sender, exit_code) = watch::channel(None);
         let waiter = spawn(move || {
-            let status = guard.wait();
-            let code = status.as_ref().ok().and_then(|status| status.code()).unwrap_or_else(|| {
-                eprintln!("the guard process was killed; terminating the command");
-                let mut children = Children::default();
-                children.terminate(grace);
-                status
-                    .ok()
-                    .and_then(|status| status.signal())
-                    .map_or(1, |signal| SIGNAL_EXIT_CODE + signal)
-            });
-            sender.send_replace(Some(code));
+            sender.send_replace(Some(wait_for_guard(guard, grace)));
         });
         let running =
             RunningCommand { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
@@ -135,16 +130,34 @@ impl RunningCommand {
     }
 }
 
+/// Waits until the guard exits, and returns its exit code, which is that of the command. If the
+/// guard was killed, terminates the command's processes in its place.
+fn wait_for_guard(mut guard: Child, grace: Duration) -> i32 {
+    let status = guard.wait().ok();
+    if let Some(code) = status.and_then(|status| status.code()) {
+        return code;
+    }
+
+    eprintln!("the guard process was killed; terminating the command");
+    Children::default().terminate(grace);
+    match status.and_then(|status| status.signal()) {
+        Some(signal) => SIGNAL_EXIT_CODE + signal,
+        None => 1,
+    }
+}
+
 impl Drop for RunningCommand {
     fn drop(&mut self) {
+        // Close the pipe, which makes the guard terminate the command.
         drop(self.messages.take());
         if let Some(waiter) = self.waiter.take() {
             let _ = waiter.join();
         }
+
         // Restore the terminal only if the command was killed, as shells do. A command that exits
         // normally may have changed the settings on purpose.
         let killed = self.exit_code.borrow().is_none_or(|code| code > SIGNAL_EXIT_CODE);
-        if let Some(terminal) = self.terminal.as_ref().filter(|_| killed) {
+        if killed && let Some(terminal) = &self.terminal {
             terminal.restore();
         }
     }
@@ -155,6 +168,7 @@ impl Drop for RunningCommand {
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
     let name = arguments.next().filter(|name| name == GUARD_NAME || name == LAUNCHER_NAME)?;
+    // The guard receives the pipe's file descriptor, and the launcher receives the guard's PID.
     let number = arguments.next()?.to_str()?.parse().ok()?;
     let result = if name == GUARD_NAME {
         guard(number)
@@ -171,23 +185,33 @@ pub(crate) fn main() -> Option<ExitCode> {
 }
 
 /// Runs the command given in the first message. Returns its exit code.
-fn guard(messages: RawFd) -> anyhow::Result<i32> {
+fn guard(pipe: RawFd) -> anyhow::Result<i32> {
     signals::survive_signals().context("cannot handle signals")?;
-    let opened = File::open(format!("/proc/self/fd/{messages}"));
-    let messages = opened.and_then(|opened| Ok(close(messages).map(|()| opened)?));
-    let messages = listen(messages.context("cannot read messages from `kv`")?);
+    let messages = listen(reopen(pipe).context("cannot read messages from `kv`")?);
     set_child_subreaper(true).context("cannot adopt the command's processes")?;
+
     let Ok(GuardMessage::Run { command, grace }) = messages.recv() else { return Ok(1) };
-    let mut launcher = Command::new("/proc/self/exe");
-    let started =
-        launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
-    let main_pid = started.context("cannot start a process for the command")?.id();
+    let main_pid = Command::new("/proc/self/exe")
+        .arg0(LAUNCHER_NAME)
+        .arg(std::process::id().to_string())
+        .args(command)
+        .spawn()
+        .context("cannot start a process for the command")?
+        .id();
     let mut children = Children { main_pid: Some(Pid::from_raw(main_pid as i32)), exit_code: None };
+
     // Called after the launcher has started, so that the command stays in the session of `kv`. This
     // fails only for a process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &messages, grace);
     Ok(children.exit_code.unwrap_or(1))
+}
+
+/// Replaces an inherited file descriptor with a file that the command will not inherit.
+fn reopen(descriptor: RawFd) -> io::Result<File> {
+    let file = File::open(format!("/proc/self/fd/{descriptor}"))?;
+    close(descriptor)?;
+    Ok(file)
 }
 
 /// Replaces this process with the command, once the guard has its own session. Until then, a signal
@@ -226,10 +250,18 @@ fn supervise(
     messages: &Receiver<GuardMessage>,
     lock_loss_grace: Duration,
 ) {
+    // When the lock counts as lost, unless `kv` reports a renewal first.
     let mut lost_at = None;
-    let mut kill_at = None;
+    // When the remaining processes are killed. Set once they have been told to terminate.
+    let mut kill_at: Option<Instant> = None;
+
     while children.reap() && kill_at.is_none_or(|deadline| Instant::now() < deadline) {
-        let mut grace = children.exit_code.map(|_| SHUTDOWN_GRACE_PERIOD);
+        // Decide whether the processes must end, and how much time they get. They must end when the
+        // command has exited, when `kv` says so, and when the lock is lost.
+        let mut grace = None;
+        if children.exit_code.is_some() {
+            grace = Some(SHUTDOWN_GRACE_PERIOD);
+        }
         match messages.recv_timeout(POLL_INTERVAL) {
             Ok(GuardMessage::Renewed(remaining)) => lost_at = Some(Instant::now() + remaining),
             Ok(GuardMessage::End) => grace = Some(SHUTDOWN_GRACE_PERIOD),
@@ -242,13 +274,18 @@ fn supervise(
         if lost_at.is_some_and(|deadline| Instant::now() >= deadline) {
             grace = Some(lock_loss_grace);
         }
+
+        // Send SIGTERM only once. The deadline can still move closer, because the lock may be lost
+        // during the grace period.
         if let Some(grace) = grace {
             let deadline = Instant::now() + grace;
-            if kill_at.is_none() {
-                terminate_all();
+            match kill_at {
+                Some(earlier) => kill_at = Some(earlier.min(deadline)),
+                None => {
+                    terminate_all();
+                    kill_at = Some(deadline);
+                }
             }
-            // The lock may be lost during the grace period.
-            kill_at = Some(kill_at.map_or(deadline, |before: Instant| before.min(deadline)));
         }
     }
     children.kill();
@@ -257,8 +294,9 @@ fn supervise(
 /// The descendants of this process.
 #[derive(Default)]
 struct Children {
+    /// The process of the command itself.
     main_pid: Option<Pid>,
-    /// The exit code of `main`.
+    /// Its exit code, once it has exited.
     exit_code: Option<i32>,
 }
 
@@ -289,9 +327,10 @@ impl Children {
         self.kill();
     }
 
+    /// Kills processes until none is left, or none of those left may be signalled.
     fn kill(&mut self) {
         while self.reap() {
-            let (signaled, refused) = signal_all(Signal::SIGKILL);
+            let Delivery { signaled, refused } = signal_all(Signal::SIGKILL);
             if signaled == 0 && !refused.is_empty() {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
                 eprintln!(
@@ -312,9 +351,16 @@ fn terminate_all() {
     signal_all(Signal::SIGCONT);
 }
 
-/// Sends a signal to every descendant. Returns how many received it, and the PIDs for which
-/// permission was denied.
-fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
+/// The result of sending a signal to several processes.
+struct Delivery {
+    /// How many received it.
+    signaled: usize,
+    /// The processes for which permission was denied.
+    refused: Vec<Pid>,
+}
+
+/// Sends a signal to every descendant.
+fn signal_all(signal: Signal) -> Delivery {
     let mut signaled = 0;
     let mut refused = Vec::new();
     for pid in descendants(Pid::this()) {
@@ -325,23 +371,30 @@ fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
             Err(_) => {}
         }
     }
-    (signaled, refused)
+    Delivery { signaled, refused }
 }
 
 /// Returns all descendants of a process.
 fn descendants(root: Pid) -> Vec<Pid> {
-    let names =
-        fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
-    let pids = names.filter_map(|name| name.to_str()?.parse::<i32>().ok());
-    let processes: Vec<(i32, i32)> =
-        pids.filter_map(|pid| Some((pid, stat(pid)?.parent))).collect();
-    let mut pids = vec![root.as_raw()];
-    let mut index = 0;
-    while let Some(parent) = pids.get(index).copied() {
-        pids.extend(
-            processes.iter().filter(|(_, parent_pid)| *parent_pid == parent).map(|(pid, _)| *pid),
-        );
-        index += 1;
+    // Group all processes by their parent.
+    let mut children_of: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
+        if let Some(name) = entry.file_name().to_str()
+            && let Ok(pid) = name.parse::<i32>()
+            && let Some(stat) = stat(pid)
+        {
+            children_of.entry(stat.parent).or_default().push(pid);
+        }
     }
-    pids.into_iter().skip(1).map(Pid::from_raw).collect()
+
+    // Walk down from the root, one generation after the other.
+    let mut descendants = Vec::new();
+    let mut parents = VecDeque::from([root.as_raw()]);
+    while let Some(parent) = parents.pop_front() {
+        for child in children_of.remove(&parent).unwrap_or_default() {
+            descendants.push(Pid::from_raw(child));
+            parents.push_back(child);
+        }
+    }
+    descendants
 }

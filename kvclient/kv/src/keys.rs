@@ -19,6 +19,13 @@ use serde::Serialize;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
+/// How much of an oversized key an error message quotes.
+const MAX_QUOTED_KEY_BYTES: usize = 200;
+/// The most columns that a tab takes in a terminal.
+const TAB_COLUMNS: usize = 8;
+/// Ends a line that has been shortened to fit the terminal.
+const ELLIPSIS: &str = " …";
+
 /// A value from the command line, a file or standard input.
 #[derive(Args)]
 #[group(required = true, multiple = false)]
@@ -41,10 +48,12 @@ pub(crate) enum OutputFormat {
 
 impl OutputFormat {
     pub(crate) fn new(json: bool, raw: bool) -> OutputFormat {
-        match (json, raw) {
-            (true, _) => OutputFormat::Json,
-            (_, true) => OutputFormat::Raw,
-            _ => OutputFormat::Text,
+        if json {
+            OutputFormat::Json
+        } else if raw {
+            OutputFormat::Raw
+        } else {
+            OutputFormat::Text
         }
     }
 }
@@ -161,7 +170,7 @@ pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> anyhow::Result<()> {
         bytes <= MAX_REQUEST_BYTES,
         "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the \
          value",
-        quoted(&key[..key.len().min(200)])
+        quoted(&key[..key.len().min(MAX_QUOTED_KEY_BYTES)])
     );
     Ok(())
 }
@@ -187,14 +196,20 @@ pub(crate) async fn put(
 pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
     let suffix = read_value(value)?;
     check_size(&key, &suffix)?;
-    if let Some((key, suffix)) = as_text_pair(&key, &suffix)
-        && requester.write(KvCall::Append { key: key.to_owned(), value: suffix.to_owned() }).await?
-    {
-        return Ok(());
+
+    // Try the session-based client first. It changes nothing if the result would be too large.
+    if let Some((key, suffix)) = as_text_pair(&key, &suffix) {
+        let call = KvCall::Append { key: key.to_owned(), value: suffix.to_owned() };
+        let is_applied = requester.write(call).await?;
+        if is_applied {
+            return Ok(());
+        }
     }
+
     // Only the store supports bytes, and values of more than one megabyte.
-    let append_suffix = |value: Option<&Bytes>| {
-        Some([value.map_or(&[][..], |value| value), &suffix].concat().into())
+    let append_suffix = |value: Option<&Bytes>| match value {
+        Some(value) => Some([&value[..], &suffix[..]].concat().into()),
+        None => Some(suffix.clone()),
     };
     requester.update(&key, append_suffix).await.map(drop)
 }
@@ -215,28 +230,7 @@ pub(crate) async fn cas(
     to: Bytes,
 ) -> Result<(), Failure> {
     check_size(&key, &to)?;
-    let swapped = match (as_text_pair(&key, &to), std::str::from_utf8(&from)) {
-        // The session-based client treats an empty value as a missing key.
-        (Some(_), Ok("")) if requester.read(&key, Consistency::Strong).await?.0.is_some() => false,
-        (Some((key, to)), Ok(from))
-            if key.len() + from.len() + to.len() <= kvclient::protocol::MAX_OPERATION_BYTES =>
-        {
-            requester
-                .write(KvCall::Cas {
-                    key: key.to_owned(),
-                    from: from.to_owned(),
-                    to: to.to_owned(),
-                })
-                .await?
-        }
-        _ => {
-            let swap = |value: Option<&Bytes>| {
-                let is_met = if from.is_empty() { value.is_none() } else { value == Some(&from) };
-                is_met.then(|| to.clone())
-            };
-            requester.update(&key, swap).await?
-        }
-    };
+    let swapped = compare_and_swap(requester, &key, &from, &to).await?;
     if swapped {
         return Ok(());
     }
@@ -247,6 +241,35 @@ pub(crate) async fn cas(
         format!("does not have the value {}", quoted(&from))
     };
     Err(Failure::No(format!("{} {actual}; nothing was changed", quoted(&key))))
+}
+
+/// Sets a key to `to` if its value is `from`, or if `from` is empty and the key does not exist.
+/// Returns whether it did.
+async fn compare_and_swap(
+    requester: &Requester,
+    key: &Bytes,
+    from: &Bytes,
+    to: &Bytes,
+) -> Result<bool, Failure> {
+    // Use the session-based client if everything is text that fits into one of its operations.
+    if let Some((key_text, to)) = as_text_pair(key, to)
+        && let Ok(from) = std::str::from_utf8(from)
+        && key.len() + from.len() + to.len() <= kvclient::protocol::MAX_OPERATION_BYTES
+    {
+        // That client treats an empty value as a missing key, so check first that none exists.
+        if from.is_empty() {
+            let (value, _) = requester.read(key, Consistency::Strong).await?;
+            if value.is_some() {
+                return Ok(false);
+            }
+        }
+        let call =
+            KvCall::Cas { key: key_text.to_owned(), from: from.to_owned(), to: to.to_owned() };
+        return requester.write(call).await;
+    }
+
+    let expected = if from.is_empty() { None } else { Some(from) };
+    requester.update(key, |value| if value == expected { Some(to.clone()) } else { None }).await
 }
 
 pub(crate) async fn list(
@@ -263,14 +286,19 @@ pub(crate) async fn list(
                 continue;
             }
             let line = format!("{}\t{}", escape_line(key), escape_line(value));
-            if line.chars().count() + 8 > width {
-                print(&(line.chars().take(width.saturating_sub(10)).collect::<String>() + " …\n"))?;
-            } else {
-                print(&(line + "\n"))?;
-            }
+            print(&(shorten(line, width) + "\n"))?;
         }
     }
     Ok(())
+}
+
+/// Shortens a line that contains one tab, so that it fits into `width` columns.
+fn shorten(line: String, width: usize) -> String {
+    if line.chars().count() + TAB_COLUMNS <= width {
+        return line;
+    }
+    let length = width.saturating_sub(TAB_COLUMNS + ELLIPSIS.chars().count());
+    line.chars().take(length).collect::<String>() + ELLIPSIS
 }
 
 /// Returns the number of columns, if standard output is a terminal.

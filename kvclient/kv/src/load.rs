@@ -69,14 +69,6 @@ pub(crate) struct Load {
 
 impl Load {
     fn plan(&self) -> Plan {
-        let new_prefix = || {
-            let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            if self.history.is_some() {
-                format!("load/{}/", unix_time.as_millis())
-            } else {
-                "load/".to_owned()
-            }
-        };
         Plan {
             clients: self.clients,
             threads: self.threads,
@@ -87,15 +79,23 @@ impl Load {
                 mix: self.mix.clone(),
                 keys: self.keys,
                 choice: self.choice,
-                prefix: self.prefix.clone().unwrap_or_else(new_prefix),
+                prefix: self.key_prefix(),
                 value_bytes: self.value_bytes,
                 seed: self.seed,
             },
-            history: self.history.as_ref().map(|path| {
-                let stdout = if cfg!(unix) { Path::new("/dev/stdout") } else { path };
-                if is_stdout(path) { stdout } else { path }.to_owned()
-            }),
+            history: self.history.as_deref().map(history_path),
         }
+    }
+
+    fn key_prefix(&self) -> String {
+        if let Some(prefix) = &self.prefix {
+            return prefix.clone();
+        }
+        if self.history.is_none() {
+            return "load/".to_owned();
+        }
+        let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        format!("load/{}/", unix_time.as_millis())
     }
 
     /// Prints a message, using standard error if the results go to standard output.
@@ -109,21 +109,21 @@ impl Load {
     }
 }
 
+/// Returns the file to open for a history. The load generator does not know that `-` means standard
+/// output.
+fn history_path(path: &Path) -> PathBuf {
+    if cfg!(unix) && is_stdout(path) { PathBuf::from("/dev/stdout") } else { path.to_owned() }
+}
+
 pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failure> {
     let plan = load.plan();
     if load.http && requester.options.tls.is_some() {
         let reason = "--http does not support TLS. Omit --http to use the native protocol";
         return Err(Failure::Usage(reason.to_owned()));
     }
+
     let report = if load.http {
-        let status = requester.ask(async |node| node.status(context()).await.map(Ok)).await?;
-        let servers: Vec<String> =
-            status.members.into_iter().filter_map(|member| member.http).collect();
-        if servers.is_empty() {
-            return Err(Failure::Cluster(
-                "no server reports an address for its HTTP API".to_owned(),
-            ));
-        }
+        let servers = http_addresses(requester).await?;
         run(load, &Http { servers, timeout: requester.timeout }, &plan)?
     } else {
         let servers =
@@ -134,23 +134,38 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
         let share = load.clients;
         run(load, &Native { servers, options, share, timeout }, &plan)?
     };
+
+    write_report(load, &report)?;
+    if report.operations == 0 {
+        return Err(Failure::Cluster("no operation succeeded".to_owned()));
+    }
+    Ok(())
+}
+
+/// Returns the addresses of the servers' HTTP APIs. There is at least one.
+async fn http_addresses(requester: &Requester) -> Result<Vec<String>, Failure> {
+    let status = requester.ask(async |node| node.status(context()).await.map(Ok)).await?;
+    let addresses: Vec<String> =
+        status.members.into_iter().filter_map(|member| member.http).collect();
+    if addresses.is_empty() {
+        return Err(Failure::Cluster("no server reports an address for its HTTP API".to_owned()));
+    }
+    Ok(addresses)
+}
+
+/// Prints the report, and writes it in each format that the user has asked for.
+fn write_report(load: &Load, report: &Report) -> Result<(), Failure> {
     load.print_message(&format!("\n{report}"));
     if let Some(path) = &load.json {
-        let json = serde_json::to_string_pretty(&report)
+        let json = serde_json::to_string_pretty(report)
             .map_err(|error| Failure::Cluster(error.to_string()))?;
         write(path, &(json + "\n"))?;
     }
     if let Some(path) = &load.svg {
-        write(
-            path,
-            &kv_load::draw(&report).map_err(|error| Failure::Cluster(format!("{error:#}")))?,
-        )?;
+        let svg = kv_load::draw(report).map_err(|error| Failure::Cluster(format!("{error:#}")))?;
+        write(path, &svg)?;
     }
-    if report.operations == 0 {
-        Err(Failure::Cluster("no operation succeeded".to_owned()))
-    } else {
-        Ok(())
-    }
+    Ok(())
 }
 
 fn run(load: &Load, store: &impl Store, plan: &Plan) -> Result<Report, Failure> {

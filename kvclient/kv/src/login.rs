@@ -12,9 +12,12 @@ use kv_store::auth::Secret;
 use labrpc::context;
 use labrpc::tcp::Unreachable;
 use std::env;
-use std::io::{self, ErrorKind, IsTerminal};
+use std::io::{self, BufRead, ErrorKind, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use tarpc::client::RpcError;
+
+/// How much of standard input is read for a password. The server refuses far shorter ones.
+const MAX_PASSWORD_INPUT_BYTES: u64 = 4096;
 
 pub(crate) struct Identity {
     pub(crate) tls: Option<Tls>,
@@ -121,10 +124,14 @@ pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
             return Err(Failure::Usage("the passwords differ; nothing was changed".to_owned()));
         }
     } else {
-        // The server refuses far shorter passwords.
-        io::BufRead::read_line(&mut io::Read::take(io::stdin().lock(), 4096), &mut password)
+        io::stdin()
+            .lock()
+            .take(MAX_PASSWORD_INPUT_BYTES)
+            .read_line(&mut password)
             .map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))?;
     }
+
+    // Remove a byte order mark and the line ending.
     match password.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
         "" => Err(Failure::Usage(
             "the password is empty. Type one, or pass it on standard input".to_owned(),

@@ -17,9 +17,9 @@ use std::path::Path;
 pub(crate) struct Output {
     /// The name to show in messages.
     pub(crate) name: String,
-    out: Option<BufWriter<Box<dyn Write>>>,
+    out: BufWriter<Box<dyn Write>>,
     /// What `out` writes to, if the destination is a regular file.
-    new: Option<Replacement>,
+    replacement: Option<Replacement>,
 }
 
 /// Returns whether the path means standard output.
@@ -31,17 +31,18 @@ impl Output {
     /// Opens a destination. `-` means standard output.
     pub(crate) fn create(path: &Path) -> Result<Output, Failure> {
         if is_stdout(path) {
-            let out = Some(BufWriter::new(Box::new(io::stdout()) as Box<dyn Write>));
-            return Ok(Output { name: "standard output".to_owned(), out, new: None });
+            let out = BufWriter::new(Box::new(io::stdout()) as Box<dyn Write>);
+            return Ok(Output { name: "standard output".to_owned(), out, replacement: None });
         }
         let name = path.display().to_string();
-        let (out, new) = open(path).map_err(|error| write_error(&name, &error))?;
-        Ok(Output { name, out: Some(BufWriter::new(out)), new })
+        let Destination { writer, replacement } =
+            open(path).map_err(|error| write_error(&name, &error))?;
+        Ok(Output { name, out: BufWriter::new(writer), replacement })
     }
 
     /// Returns whether writing can start over from the beginning.
     pub(crate) fn is_file(&self) -> bool {
-        self.new.is_some()
+        self.replacement.is_some()
     }
 
     pub(crate) fn write_error(&self, error: &io::Error) -> Failure {
@@ -49,26 +50,27 @@ impl Output {
     }
 
     /// Completes the output. An existing file is not replaced until this is called.
-    pub(crate) fn finish(mut self) -> Result<(), Failure> {
-        let result = (|| {
-            self.out.take().map_or(Ok(()), |mut out| out.flush())?;
-            if let Some(replacement) = self.new.take() {
-                replacement.file().sync_all()?;
-                replacement.commit()?;
-            }
-            Ok(())
-        })();
-        result.map_err(|error| self.write_error(&error))
+    pub(crate) fn finish(self) -> Result<(), Failure> {
+        let Output { name, mut out, replacement } = self;
+        let flushed = out.flush();
+        drop(out);
+        flushed.map_err(|error| write_error(&name, &error))?;
+
+        if let Some(replacement) = replacement {
+            replacement.file().sync_all().map_err(|error| write_error(&name, &error))?;
+            replacement.commit().map_err(|error| write_error(&name, &error))?;
+        }
+        Ok(())
     }
 }
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.out.as_mut().map_or(Ok(0), |out| out.write(bytes))
+        self.out.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.out.as_mut().map_or(Ok(()), Write::flush)
+        self.out.flush()
     }
 }
 
@@ -76,28 +78,33 @@ fn write_error(name: &str, error: &io::Error) -> Failure {
     Failure::Usage(format!("cannot write {name}: {error}"))
 }
 
-type Destination = (Box<dyn Write>, Option<Replacement>);
+struct Destination {
+    writer: Box<dyn Write>,
+    /// The file that `writer` writes to, if it will replace a regular file or create one.
+    replacement: Option<Replacement>,
+}
 
 fn open(path: &Path) -> io::Result<Destination> {
     // Follow a symbolic link and replace its target.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_special = fs::symlink_metadata(&target).is_ok_and(|metadata| !metadata.is_file());
     if is_special {
-        return Ok((
-            Box::new(private::options().write(true).create(true).truncate(false).open(&target)?),
-            None,
-        ));
+        let file = private::options().write(true).create(true).truncate(false).open(&target)?;
+        return Ok(Destination { writer: Box::new(file), replacement: None });
     }
+
     let replacement = Replacement::create(&target, Options { is_private: true, is_shared: false })?;
     let file = replacement.file();
     #[cfg(unix)]
     if let Ok(old_metadata) = fs::metadata(&target) {
         use std::os::unix::fs::PermissionsExt;
-        // A file that everybody can read was most likely created that way by default. Any other
-        // mode was chosen.
-        if old_metadata.permissions().mode() & 0o004 == 0 {
+        const READABLE_BY_OTHERS: u32 = 0o004;
+
+        // Keep the old file's mode, unless everybody can read it: that was most likely the default,
+        // whereas any other mode was chosen.
+        if old_metadata.permissions().mode() & READABLE_BY_OTHERS == 0 {
             file.set_permissions(old_metadata.permissions())?;
         }
     }
-    Ok((Box::new(file.try_clone()?), Some(replacement)))
+    Ok(Destination { writer: Box::new(file.try_clone()?), replacement: Some(replacement) })
 }

@@ -40,16 +40,21 @@ impl Requester {
         let text = String::from_utf8_lossy(key).into_owned();
         let stored =
             self.ask(async |node| node.read(context(), text.clone(), consistency).await).await?;
-        let is_lossy =
-            [&text, &stored.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
-        let value = Some(Bytes::from(&stored.value)).filter(|value| !value.is_empty());
-        if value.is_some() && !is_lossy {
-            return Ok((value, stored.how));
+        let is_lossy = text.contains(char::REPLACEMENT_CHARACTER)
+            || stored.value.contains(char::REPLACEMENT_CHARACTER);
+        let text_value =
+            if stored.value.is_empty() { None } else { Some(Bytes::from(&stored.value)) };
+        if text_value.is_some() && !is_lossy {
+            return Ok((text_value, stored.how));
         }
-        let result = self.find_in_store(&Read::of(Keys::One(key.clone())), consistency).await?;
-        let exact_value =
-            result.map(|result| result.pairs.into_iter().next().map(|pair| pair.value));
-        Ok((exact_value.unwrap_or(value), stored.how))
+
+        let value = match self.find_in_store(&Read::of(Keys::One(key.clone())), consistency).await?
+        {
+            Some(result) => result.pairs.into_iter().next().map(|pair| pair.value),
+            // Without the store, there is only text, so the response was exact.
+            None => text_value,
+        };
+        Ok((value, stored.how))
     }
 
     /// Reads from the store. Returns `None` if the cluster has not migrated to it.
@@ -58,17 +63,19 @@ impl Requester {
         read: &Read,
         consistency: Consistency,
     ) -> Result<Option<ReadResult>, Failure> {
-        let find =
-            async |node: &NodeClient| match node.find(context(), read.clone(), consistency).await {
-                Ok(Err(NodeError::Invalid(_))) => Ok(Ok(None)),
-                answer => answer.map(|value| value.map(Some)),
-            };
-        let answer =
-            self.ask_if_supported(find).await?.flatten().transpose().map_err(Failure::from)?;
-        Ok(answer.and_then(|answer| match answer.done {
-            Done::Read(result) => Some(result),
-            _ => None,
-        }))
+        let find = async |node: &NodeClient| {
+            Ok(match node.find(context(), read.clone(), consistency).await? {
+                Ok(answer) => Ok(Some(answer)),
+                // A server that does not run the store refuses the call as invalid.
+                Err(NodeError::Invalid(_)) => Ok(None),
+                Err(error) => Err(error),
+            })
+        };
+        let Some(Some(answer)) = self.ask_if_supported(find).await? else { return Ok(None) };
+        match answer?.done {
+            Done::Read(result) => Ok(Some(result)),
+            _ => Ok(None),
+        }
     }
 
     /// Returns whether the cluster runs the store, which accepts arbitrary bytes.
@@ -106,12 +113,20 @@ pub(crate) struct Pages<'a> {
 /// The next request.
 enum NextRequest {
     /// The pairs after this key.
-    Pairs(Option<Bytes>),
+    Pairs {
+        after: Option<Bytes>,
+    },
     /// The pairs after this key at an earlier revision.
-    PairsAt(Option<Bytes>, Revision),
-    /// The next page of text pairs from older servers, which can list only text. Holds the number
-    /// of keys so far and the last key.
-    TextPairs(u64, Option<String>),
+    PairsAt {
+        after: Option<Bytes>,
+        revision: Revision,
+    },
+    /// The next page of text pairs from older servers, which can list only text. `count` is the
+    /// number of keys so far.
+    TextPairs {
+        after: Option<String>,
+        count: u64,
+    },
     /// The pairs that older servers omit from their listing.
     Hidden(HiddenPairs),
     End,
@@ -122,19 +137,24 @@ impl<'a> Pages<'a> {
         requester: &'a Requester,
         Selection { prefix, consistency, revision }: Selection<'a>,
     ) -> Pages<'a> {
-        let next = revision
-            .map_or(NextRequest::Pairs(None), |revision| NextRequest::PairsAt(None, revision));
+        let next = match revision {
+            Some(revision) => NextRequest::PairsAt { after: None, revision },
+            None => NextRequest::Pairs { after: None },
+        };
         Pages { requester, prefix, consistency, next }
     }
 
+    /// Returns the next page, or `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Pairs>, Failure> {
         loop {
-            let page = match std::mem::replace(&mut self.next, NextRequest::End) {
-                NextRequest::Pairs(after) => self.fetch_pairs(after).await?,
-                NextRequest::PairsAt(after, revision) => {
+            // Each method sets the following request, if there is one.
+            let request = std::mem::replace(&mut self.next, NextRequest::End);
+            let page = match request {
+                NextRequest::Pairs { after } => self.fetch_pairs(after).await?,
+                NextRequest::PairsAt { after, revision } => {
                     Some(self.fetch_pairs_at(after, revision).await?)
                 }
-                NextRequest::TextPairs(count, after) => {
+                NextRequest::TextPairs { after, count } => {
                     Some(self.fetch_text_pairs(count, after).await?)
                 }
                 NextRequest::Hidden(pairs) => self.fetch_hidden_pairs(pairs).await?,
@@ -146,6 +166,7 @@ impl<'a> Pages<'a> {
         }
     }
 
+    /// Returns `None`, and falls back to text pairs, if the first request finds only older servers.
     async fn fetch_pairs(&mut self, after: Option<Bytes>) -> Result<Option<Pairs>, Failure> {
         let prefix = self.prefix;
         let consistency = self.consistency;
@@ -157,9 +178,9 @@ impl<'a> Pages<'a> {
             Some(_) => Some(self.requester.ask(request).await?),
         };
         self.next = match &page {
-            None => NextRequest::TextPairs(0, None),
+            None => NextRequest::TextPairs { after: None, count: 0 },
             Some(page) => match page.pairs.last() {
-                Some(last) if page.more => NextRequest::Pairs(Some(last.key.clone())),
+                Some(last) if page.more => NextRequest::Pairs { after: Some(last.key.clone()) },
                 _ => NextRequest::End,
             },
         };
@@ -180,16 +201,17 @@ impl<'a> Pages<'a> {
         let request = async |node: &NodeClient| {
             node.pairs_at(context(), prefix.clone(), after.clone(), revision).await
         };
-        let upgrade_message = "cannot list an earlier revision: the servers run an earlier \
-                               version. Upgrade one of them";
-        let page = self
-            .requester
-            .ask_if_supported(request)
-            .await?
-            .ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))?;
-        let page = page.map_err(Failure::from)?;
-        if let Some(last) = page.pairs.last().filter(|_| page.more) {
-            self.next = NextRequest::PairsAt(Some(last.key.clone()), revision);
+        let Some(page) = self.requester.ask_if_supported(request).await? else {
+            let reason = "cannot list an earlier revision: the servers run an earlier version. \
+                          Upgrade one of them";
+            return Err(Failure::Cluster(reason.to_owned()));
+        };
+
+        let page = page?;
+        if page.more
+            && let Some(last) = page.pairs.last()
+        {
+            self.next = NextRequest::PairsAt { after: Some(last.key.clone()), revision };
         }
         Ok(page)
     }
@@ -208,23 +230,23 @@ impl<'a> Pages<'a> {
         let page = self.requester.ask(list).await?;
         let count = count + page.keys.len() as u64;
         self.next = match page.keys.last_key_value() {
-            Some((last, _)) if page.more => NextRequest::TextPairs(count, Some(last.clone())),
-            _ => {
-                let hidden = HiddenPairs::with_prefix(self.prefix);
-                let total = match hidden.count_read() {
-                    Some(count_read) => {
-                        self.requester.find_in_store(&count_read, consistency).await?
-                    }
-                    None => None,
-                };
-                if total.is_some_and(|total| total.count > count) {
-                    NextRequest::Hidden(hidden)
-                } else {
-                    NextRequest::End
-                }
+            Some((last, _)) if page.more => {
+                NextRequest::TextPairs { after: Some(last.clone()), count }
             }
+            _ => self.request_after_text(count).await?,
         };
         Ok(page.into())
+    }
+
+    /// Returns what follows the last text pair: a scan for hidden pairs if the store has more keys
+    /// than were listed, and otherwise nothing.
+    async fn request_after_text(&self, listed_count: u64) -> Result<NextRequest, Failure> {
+        let hidden = HiddenPairs::with_prefix(self.prefix);
+        let Some(count_read) = hidden.count_read() else { return Ok(NextRequest::End) };
+        match self.requester.find_in_store(&count_read, self.consistency).await? {
+            Some(total) if total.count > listed_count => Ok(NextRequest::Hidden(hidden)),
+            _ => Ok(NextRequest::End),
+        }
     }
 
     async fn fetch_hidden_pairs(

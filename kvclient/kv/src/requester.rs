@@ -56,12 +56,9 @@ impl Requester {
     pub(crate) async fn resolve_server(&self, name: &str) -> Result<Server, Failure> {
         // Only names that contain a separator, such as `kv-0`, can use zero-based numbering.
         let members = if name.contains(['-', '_']) {
-            self.cluster
-                .discover()
-                .await
-                .map_err(|error| Failure::Cluster(error.to_string()))?
-                .0
-                .members
+            let discovered = self.cluster.discover().await;
+            let (status, _) = discovered.map_err(|error| Failure::Cluster(error.to_string()))?;
+            status.members
         } else {
             Vec::new()
         };
@@ -96,11 +93,13 @@ impl Requester {
             }
             None => self.cluster.write_once(&call, self.timeouts()).await,
         };
+
         let outcome = match result {
             Ok(outcome) => self.explain(outcome).await?,
             Err(error) if error.is_store_full() => {
                 return Err(Failure::Cluster(NodeError::NoSpace.to_string()));
             }
+            // The write was not sent. Fall back to an ordinary client, which tries every server.
             Err(error) => {
                 let mut client = self.client_until(deadline, Some(error.to_string())).await?;
                 let outcome = self.explain(client.operate(call.clone()).await).await?;
@@ -110,6 +109,7 @@ impl Requester {
                 outcome
             }
         };
+
         match outcome {
             KvOutcome::Done {} => Ok(true),
             KvOutcome::Swapped { swapped } => Ok(swapped),
@@ -161,31 +161,33 @@ impl Requester {
     ) -> Result<KvClient, Failure> {
         let timeouts = self.timeouts();
         loop {
-            match timeout_at(deadline, self.cluster.client(timeouts)).await {
+            let error = match timeout_at(deadline, self.cluster.client(timeouts)).await {
                 Ok(Ok(client)) => return Ok(client),
-                Ok(Err(error)) if Instant::now() + RETRY_DELAY >= deadline => {
-                    // An attempt that used up the time says less than an earlier error.
-                    let earlier_error = last_error.filter(|_| Instant::now() >= deadline);
-                    return Err(Failure::Cluster(
-                        earlier_error.unwrap_or_else(|| error.to_string()),
-                    ));
-                }
-                Ok(Err(error)) => {
-                    last_error = Some(error.to_string());
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
+                Ok(Err(error)) => error.to_string(),
                 Err(_) => {
-                    if let Some(error) = last_error {
-                        return Err(Failure::Cluster(error));
-                    }
-                    let addresses: Vec<_> =
-                        self.cluster.nodes().iter().map(|(address, _)| address.as_str()).collect();
-                    return Err(Failure::Cluster(format!(
-                        "no server responded in time: {}",
-                        addresses.join(", ")
-                    )));
+                    let reason = last_error.unwrap_or_else(|| self.timeout_message());
+                    return Err(Failure::Cluster(reason));
                 }
+            };
+
+            // Give up if there is no time for another attempt. If this one used up the time, report
+            // the earlier error, which says more.
+            let now = Instant::now();
+            if now >= deadline {
+                return Err(Failure::Cluster(last_error.unwrap_or(error)));
             }
+            if now + RETRY_DELAY >= deadline {
+                return Err(Failure::Cluster(error));
+            }
+
+            last_error = Some(error);
+            tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    fn timeout_message(&self) -> String {
+        let addresses: Vec<_> =
+            self.cluster.nodes().iter().map(|(address, _)| address.as_str()).collect();
+        format!("no server responded in time: {}", addresses.join(", "))
     }
 }

@@ -42,7 +42,7 @@ pub(crate) async fn restart(
         return Err(Failure::Usage(reason.to_owned()));
     }
 
-    // The given address may be that of the server being restarted.
+    // Connect to all members, because the given address may be that of the server being restarted.
     let addresses = members.iter().map(|member| member.address.clone()).collect();
     let store = kv_cluster::StoreClient {
         cluster: Cluster::new(addresses, requester.options.clone()),
@@ -137,7 +137,8 @@ impl Restart<'_> {
     async fn status(&self) -> anyhow::Result<NodeStatus> {
         let address = &self.member.address;
         let connection = Cluster::new(vec![address.clone()], self.requester.options.clone());
-        let status = connection.nodes()[0].1.status(context()).await;
+        let (_, node) = &connection.nodes()[0];
+        let status = node.status(context()).await;
         status.map_err(|error| {
             anyhow!(
                 "it is not responding at {} ({})",
@@ -147,6 +148,7 @@ impl Restart<'_> {
         })
     }
 
+    /// Replaces `{server}` and `{host}` in the user's command.
     fn expand(&self, command: &[String]) -> Result<Vec<String>, Failure> {
         let address = &self.member.address;
         let host = address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);

@@ -19,10 +19,11 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
     if let Some(explicit_servers) = explicit_servers.or_else(|| env::var("KV_SERVERS").ok()) {
         return parse_addresses(&explicit_servers);
     }
-    let addresses = dev_servers().map_or_else(
-        || Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()),
-        |list| parse_addresses(&list),
-    )?;
+    let addresses = match dev_servers() {
+        Some(list) => parse_addresses(&list)?,
+        None => DEFAULT_ADDRESSES.map(str::to_owned).to_vec(),
+    };
+
     // Fail immediately if no cluster is running.
     let is_refused = |address: &String| {
         TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
@@ -73,10 +74,14 @@ fn dev_servers() -> Option<String> {
 /// Returns the certificates of a server that runs here and manages them itself, if [`find`] would
 /// choose that server.
 pub(crate) fn local_certificates(explicit_servers: Option<&str>) -> Option<PathBuf> {
-    let folder = servers_file()
-        .filter(|_| explicit_servers.is_none() && env::var_os("KV_SERVERS").is_none())?
-        .with_file_name("tls");
-    let address = fs::read_to_string(folder.with_file_name("servers")).ok()?;
-    // `kvserver dev` may have used this directory since.
-    (address.lines().count() == 1 && folder.is_dir()).then_some(folder)
+    if explicit_servers.is_some() || env::var_os("KV_SERVERS").is_some() {
+        return None;
+    }
+    let servers_file = servers_file()?;
+    let addresses = fs::read_to_string(&servers_file).ok()?;
+
+    // Such a server lists only its own address. If there are more, `kvserver dev` has used this
+    // directory since, and the certificates do not apply.
+    let folder = servers_file.with_file_name("tls");
+    if addresses.lines().count() == 1 && folder.is_dir() { Some(folder) } else { None }
 }

@@ -11,7 +11,7 @@ use kv_cluster::services::{self, key, keys, parse_key, validate_name};
 use kv_store::{Done, Event, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -100,20 +100,23 @@ async fn renew(
     requester: &Requester,
     Addresses { name, addresses }: &Addresses,
 ) -> Result<(), Failure> {
+    // Find the lease of each address.
     let (_, pairs) = read_registrations(requester, Some(name)).await?;
     let mut leases = Vec::new();
     for address in addresses {
         let key = key(name, address);
         let pair = pairs.iter().find(|pair| *pair.key == *key.as_bytes());
-        leases.push((address, pair.ok_or_else(|| not_registered_error(name, address))?.lease));
+        leases.push(pair.ok_or_else(|| not_registered_error(name, address))?.lease);
     }
-    let ids: Vec<LeaseId> =
-        leases.iter().map(|(_, lease)| *lease).collect::<BTreeSet<_>>().into_iter().collect();
+
+    // Renew each lease once. Addresses that were registered together share one.
+    let ids = Vec::from_iter(BTreeSet::from_iter(leases.iter().copied()));
     let seconds = requester.ask(async |node| node.renew(context(), ids.clone()).await).await?;
-    for (address, lease) in leases {
-        let left =
-            ids.iter().zip(&seconds).find(|(id, _)| **id == lease).map_or(0, |(_, left)| *left);
-        if left == 0 {
+
+    // A lease may have expired since the read.
+    let seconds_left: BTreeMap<&LeaseId, &i64> = ids.iter().zip(&seconds).collect();
+    for (address, lease) in addresses.iter().zip(&leases) {
+        if seconds_left.get(lease).is_none_or(|left| **left == 0) {
             return Err(not_registered_error(name, address));
         }
     }
@@ -142,22 +145,27 @@ async fn list(requester: &Requester, name: Option<&str>, as_json: bool) -> Resul
             print(&format!("{}\t{}\n", escape_line(&service), escape_line(&address)))?;
         }
     }
-    match name.filter(|_| pairs.is_empty()) {
-        Some(name) => Err(Failure::No(format!("{name} has no registered addresses"))),
-        None => Ok(()),
+    if pairs.is_empty()
+        && let Some(name) = name
+    {
+        return Err(Failure::No(format!("{name} has no registered addresses")));
     }
+    Ok(())
+}
+
+/// Prints that the address which a key represents has gone up or down.
+fn print_change(event: &str, key: &[u8]) -> Result<(), Failure> {
+    let Some((name, address)) = parse_key(key) else { return Ok(()) };
+    print(&format!("{event}\t{}\t{}\n", escape_line(&name), escape_line(&address)))
 }
 
 /// Prints the registered addresses, and then each change.
 async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure> {
-    let print_change = |event: &str, key: &[u8]| match parse_key(key) {
-        Some((name, address)) => {
-            print(&format!("{event}\t{}\t{}\n", escape_line(&name), escape_line(&address)))
-        }
-        None => Ok(()),
-    };
     let (revision, pairs) = read_registrations(requester, name).await?;
-    pairs.iter().try_for_each(|pair| print_change("up", &pair.key))?;
+    for pair in &pairs {
+        print_change("up", &pair.key)?;
+    }
+
     let mut from = revision + 1;
     loop {
         let Events { events, next } = requester.next_events(&keys(name), from).await?;

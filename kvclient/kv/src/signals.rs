@@ -48,13 +48,21 @@ mod system {
 
     /// Returns the termination signals, excluding SIGHUP if it is ignored, as it is under `nohup`.
     fn termination_signals() -> Vec<i32> {
+        let mut signals = vec![SIGINT, SIGQUIT, SIGTERM];
+        if !is_ignored(SIGHUP) {
+            signals.push(SIGHUP);
+        }
+        signals
+    }
+
+    /// Whether this process ignores a signal, as far as `/proc` says.
+    fn is_ignored(signal: i32) -> bool {
+        // The line holds a hexadecimal mask whose lowest bit stands for signal 1.
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored_mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        let ignored_mask = ignored_mask
-            .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-            .unwrap_or_default();
-        let is_handled = |signal: &i32| *signal != SIGHUP || ignored_mask >> (SIGHUP - 1) & 1 == 0;
-        [SIGINT, SIGQUIT, SIGTERM, SIGHUP].into_iter().filter(is_handled).collect()
+        let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else {
+            return false;
+        };
+        u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & (1 << (signal - 1)) != 0)
     }
 
     pub(super) fn listen(stop: Arc<StopSignal>) -> io::Result<()> {
@@ -115,9 +123,14 @@ pub(crate) fn stat(pid: impl std::fmt::Display) -> Option<Stat> {
     let text = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
     let text = String::from_utf8_lossy(&text);
     // Skip the program name, which may contain any characters.
-    let mut fields =
-        text.rsplit_once(')')?.1.split_whitespace().skip(1).map(|field| field.parse().ok());
-    let parent = fields.next()??;
-    let group = fields.next()??;
-    Some(Stat { parent, group, foreground: fields.nth(2)?? })
+    let (_, after_name) = text.rsplit_once(')')?;
+    let fields: Vec<&str> = after_name.split_whitespace().collect();
+    let [_state, parent, group, _session, _terminal, foreground, ..] = fields[..] else {
+        return None;
+    };
+    Some(Stat {
+        parent: parent.parse().ok()?,
+        group: group.parse().ok()?,
+        foreground: foreground.parse().ok()?,
+    })
 }

@@ -36,17 +36,32 @@ struct ServerReport {
 }
 
 impl ServerReport {
-    /// Returns the problems found by health checks: those that make the server unavailable if
-    /// `severe` is set, and the rest otherwise.
-    fn problems(&self, severe: bool) -> impl Iterator<Item = &String> {
-        // A missing leader affects all servers, and low disk space only prevents a server from
-        // becoming the leader.
-        let is_severe =
-            |check: &&Check| !check.harmless && !matches!(&*check.name, "leader" | "disk");
+    /// Returns the problems of this severity that the health checks have found.
+    fn problems(&self, severity: Severity) -> impl Iterator<Item = &String> {
         self.checks
             .iter()
-            .filter(move |check| is_severe(check) == severe)
+            .filter(move |check| Severity::of(check) == severity)
             .filter_map(|check| check.problem.as_ref())
+    }
+}
+
+/// What a failed health check means for its server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Severity {
+    /// The server still counts as available.
+    Warning,
+    Unavailable,
+}
+
+impl Severity {
+    fn of(check: &Check) -> Severity {
+        // A missing leader affects all servers, and low disk space only prevents a server from
+        // becoming the leader.
+        if check.harmless || matches!(&*check.name, "leader" | "disk") {
+            Severity::Warning
+        } else {
+            Severity::Unavailable
+        }
     }
 }
 
@@ -138,20 +153,21 @@ fn print_tolerance(voters: &[&ServerReport], leader: Server) -> Result<(), Failu
 fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
     let running: BTreeSet<Server> =
         voters.iter().filter(|report| report.error.is_none()).map(|report| report.server).collect();
-    let refused = voters.iter().flat_map(|report| {
-        let members = report.status.iter().flat_map(|status| &status.members);
-        members
-            .filter(|member| member.refused.is_some())
-            .map(|member| (report.server, member.server))
-    });
-    let conflicts =
-        refused.filter(|(first, second)| running.contains(first) && running.contains(second));
-    ClusterHealth {
-        conflicts: conflicts
-            .map(|(first, second)| (first.min(second), first.max(second)))
-            .collect(),
-        up: running,
+    let mut conflicts = BTreeSet::new();
+    for report in voters {
+        let Some(status) = &report.status else { continue };
+        for member in &status.members {
+            if member.refused.is_some()
+                && running.contains(&report.server)
+                && running.contains(&member.server)
+            {
+                // Order the pair, so that it counts once if both servers report it.
+                conflicts
+                    .insert((report.server.min(member.server), report.server.max(member.server)));
+            }
+        }
     }
+    ClusterHealth { up: running, conflicts }
 }
 
 /// Explains why the cluster is not accepting writes and how to fix it.
@@ -184,7 +200,7 @@ fn problem_messages(report: &ServerReport) -> Vec<String> {
     if report.status.is_some() {
         messages.extend(report.error.clone());
     }
-    for problem in report.problems(false) {
+    for problem in report.problems(Severity::Warning) {
         messages.push(format!("{}: {problem}", report.server));
     }
     messages
@@ -192,18 +208,24 @@ fn problem_messages(report: &ServerReport) -> Vec<String> {
 
 /// Adds failed health checks to an error message, for example a missing quorum or a full disk.
 pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
-    let fetch_checks = async |node: &NodeClient| node.checks(context()).await;
-    let requests = requester
-        .cluster
-        .nodes()
-        .iter()
-        .map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, fetch_checks(node)));
-    let checks = join_all(requests).await.into_iter().flatten().flatten().flatten();
-    let severe_problems: BTreeSet<String> = checks
-        .filter(|check| !check.harmless || check.fails(Check::MEMORY))
-        .filter_map(|check| check.problem)
-        .collect();
-    severe_problems.into_iter().fold(reason, |reason, problem| format!("{reason}\n{problem}"))
+    let nodes = requester.cluster.nodes().iter();
+    let requests =
+        nodes.map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, node.checks(context())));
+
+    // Several servers may report the same problem.
+    let mut problems = BTreeSet::new();
+    for response in join_all(requests).await {
+        let Ok(Ok(checks)) = response else { continue };
+        for check in checks {
+            if !check.harmless || check.fails(Check::MEMORY) {
+                problems.extend(check.problem);
+            }
+        }
+    }
+
+    let mut lines = vec![reason];
+    lines.extend(problems);
+    lines.join("\n")
 }
 
 /// Queries every server once. Returns the results and the leader, if there is one.
@@ -228,15 +250,16 @@ async fn query_servers(
         reports.push(ServerReport { server, address, votes: true, status, error, checks });
     }
 
+    // Take the cluster's name from a server that knows a leader: the first server may not belong to
+    // a cluster yet, even if others do.
     let statuses = || reports.iter().filter_map(|report| report.status.as_ref());
-    // The first server may not belong to a cluster yet, even if others do.
-    let leader_status =
+    let with_leader =
         [&status].into_iter().chain(statuses()).find(|status| status.leader.is_some());
-    let cluster = leader_status.unwrap_or(&status).cluster.clone();
-    let members = statuses().filter(|status| status.cluster == cluster);
-    // A former leader may not know about the new one yet.
-    let leader = members
-        .filter(|status| status.role == Role::Leader)
+    let cluster = with_leader.unwrap_or(&status).cluster.clone();
+
+    // Take the leader with the highest term: a former leader may not know about the new one yet.
+    let leader = statuses()
+        .filter(|status| status.cluster == cluster && status.role == Role::Leader)
         .max_by_key(|status| status.term)
         .cloned();
 
@@ -266,7 +289,8 @@ fn assess(report: &mut ServerReport, cluster: &str, leader: Option<&NodeStatus>)
 
     // If a server does not belong to a cluster yet, its own health checks best explain what it is
     // waiting for.
-    let severe_problem = report.problems(true).next().map(|problem| format!("{server}: {problem}"));
+    let severe_problem =
+        report.problems(Severity::Unavailable).next().map(|problem| format!("{server}: {problem}"));
     report.error = if cluster.starts_with(&status.cluster) {
         severe_problem.or(connection_error)
     } else {

@@ -5,6 +5,7 @@ use crate::bytes::{bytes_parser, quoted};
 use crate::requester::Requester;
 use crate::show::{escape_line, json as print_json, print};
 use clap::Args;
+use kv_cluster::auth::keys_with_prefix;
 use kv_cluster::protocol::{Consistency, Events, MAX_REQUEST_BYTES};
 use kv_cluster::{NodeClient, json};
 use kv_store::{
@@ -27,11 +28,7 @@ pub(crate) struct KeySelection {
 
 impl KeySelection {
     pub(crate) fn keys(&self) -> Keys {
-        match (self.prefix, self.key.is_empty()) {
-            (true, true) => Keys::all(),
-            (true, false) => Keys::with_prefix(&self.key),
-            (false, _) => Keys::One(self.key.clone()),
-        }
+        if self.prefix { keys_with_prefix(&self.key) } else { Keys::One(self.key.clone()) }
     }
 }
 
@@ -88,10 +85,9 @@ pub(crate) async fn compact(
     let revision = match before {
         Some(revision) => revision,
         None => {
-            requester
-                .find(&Read::of(Keys::One(b"-".as_slice().into())), Consistency::Strong)
-                .await?
-                .revision
+            // Any read reports the current revision.
+            let read = Read::of(Keys::One(b"-".as_slice().into()));
+            requester.find(&read, Consistency::Strong).await?.revision
         }
     };
 
@@ -122,23 +118,20 @@ pub(crate) async fn watch(
         for event in &events {
             if as_json {
                 print_json(&json::event(event))?;
-                continue;
+            } else {
+                print(&event_line(event))?;
             }
-            print(&match event {
-                Event::Put(pair, _) => {
-                    format!(
-                        "{}\tput\t{}\t{}\n",
-                        pair.modified,
-                        escape_line(&pair.key),
-                        escape_line(&pair.value)
-                    )
-                }
-                Event::Delete(key, revision, _) => {
-                    format!("{revision}\tdelete\t{}\n", escape_line(key))
-                }
-            })?;
         }
         page = requester.next_events(&keys, next).await?;
+    }
+}
+
+fn event_line(event: &Event) -> String {
+    match event {
+        Event::Put(Pair { key, value, modified, .. }, _) => {
+            format!("{modified}\tput\t{}\t{}\n", escape_line(key), escape_line(value))
+        }
+        Event::Delete(key, revision, _) => format!("{revision}\tdelete\t{}\n", escape_line(key)),
     }
 }
 

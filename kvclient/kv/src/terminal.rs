@@ -26,14 +26,14 @@ impl Terminal {
 
     /// Restores the settings, unless another program has since taken control of the terminal.
     pub(crate) fn restore(&self) {
-        let now = tcgetpgrp(&self.device);
-        if !now
-            .is_ok_and(|now| now == self.foreground_group || killpg(now, None) == Err(Errno::ESRCH))
-        {
+        // The foreground group must be the saved one, or one that no longer exists.
+        let Ok(group) = tcgetpgrp(&self.device) else { return };
+        if group != self.foreground_group && killpg(group, None) != Err(Errno::ESRCH) {
             return;
         }
-        // Without this, the kernel suspends a background process that changes the terminal
-        // settings.
+
+        // Block SIGTTOU. Otherwise, the kernel suspends a background process that changes the
+        // terminal settings.
         let stop_signals = SigSet::from(Signal::SIGTTOU);
         let Ok(old_mask) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK)
         else {

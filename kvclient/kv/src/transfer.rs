@@ -35,10 +35,10 @@ pub(crate) async fn export(
         Failure::Cluster(reason) => Failure::Cluster(format!("nothing was exported: {reason}")),
         error => error,
     })?;
-    let needs_fallback = selection.revision.is_none()
+    let may_miss_writes = selection.revision.is_none()
         && selection.consistency == Consistency::Stale
         && !requester.has_majority().await;
-    if needs_fallback && path.is_file() {
+    if may_miss_writes && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(
             "{path} already exists and was not replaced, because this export may be missing \
@@ -53,7 +53,7 @@ pub(crate) async fn export(
     if !is_stdout(path) {
         eprintln!("exported {} to {name}", format_key_count(count));
     }
-    if needs_fallback {
+    if may_miss_writes {
         let reason = "a majority of the servers did not respond, so the export may be missing \
                       committed writes";
         return Err(Failure::Cluster(reason.to_owned()));
@@ -82,6 +82,7 @@ async fn write(
         first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
     let mut export = Export::begin(index, &mut json);
 
+    // First pass: write the text pairs.
     let mut next = first_page;
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
@@ -94,12 +95,14 @@ async fn write(
         next = pages.next().await?;
     }
 
+    // Second pass: append the other pairs. Include those that have changed since the export
+    // started, because a pair that became text may have been missed in the first pass.
     while has_binary && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
-        // A pair that became text after the export started may have been missed in the first pass.
-        for pair in pairs.iter().filter(|pair| {
-            as_text(pair).is_none() || pair.modified > first_revision && first_revision > 0
-        }) {
-            export.add_other(&pair.key, &pair.value, pair.modified, &mut json);
+        for pair in &pairs {
+            let has_changed = first_revision > 0 && pair.modified > first_revision;
+            if has_changed || as_text(pair).is_none() {
+                export.add_other(&pair.key, &pair.value, pair.modified, &mut json);
+            }
         }
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
         json.clear();
@@ -188,30 +191,45 @@ struct Import<'a> {
 impl Import<'_> {
     /// Writes a batch, which contains each key only once. Returns the number of keys that were set.
     async fn write(&mut self, texts: Batch, mut binary: BinaryBatch) -> Result<u64, Failure> {
-        let is_plain = |(key, value): &(String, String)| {
-            as_text_pair(key.as_bytes(), value.as_bytes()).is_some()
-        };
-        let (texts, rest): (Vec<_>, Vec<_>) = texts.into_iter().partition(is_plain);
-        binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
+        // The clients write only non-empty text of limited size. Everything else needs the store.
+        let mut plain = Vec::new();
+        for (key, value) in texts {
+            if as_text_pair(key.as_bytes(), value.as_bytes()).is_some() {
+                plain.push(Entry { key, value });
+            } else {
+                binary.insert(key.into_bytes(), value.into_bytes());
+            }
+        }
         if !binary.is_empty() && !self.requester.runs_store().await? {
             self.skip_unsupported(&mut binary)?;
         }
-        let count = (texts.len() + binary.len()) as u64;
-        let chunk = texts.len().div_ceil(self.clients.len()).max(1);
-        let writes =
-            self.clients.iter_mut().zip(texts.chunks(chunk)).map(async |(client, chunk)| {
-                for (key, value) in chunk {
-                    client.put(key, value).await?;
-                }
-                Ok::<_, KvError>(())
-            });
-        let requester = self.requester;
-        requester.explain(try_join_all(writes).await).await?;
+
+        let count = (plain.len() + binary.len()) as u64;
+        self.put_texts(&plain).await?;
+        self.put_binary(binary).await?;
+        Ok(count)
+    }
+
+    /// Divides the entries among the clients, which write concurrently.
+    async fn put_texts(&mut self, entries: &[Entry]) -> Result<(), Failure> {
+        let per_client = entries.len().div_ceil(self.clients.len()).max(1);
+        let shares = self.clients.iter_mut().zip(entries.chunks(per_client));
+        let writes = shares.map(async |(client, share)| {
+            for Entry { key, value } in share {
+                client.put(key, value).await?;
+            }
+            Ok::<_, KvError>(())
+        });
+        let result = try_join_all(writes).await;
+        self.requester.explain(result).await.map(drop)
+    }
+
+    /// Writes the pairs to the store, several at a time.
+    async fn put_binary(&self, binary: BinaryBatch) -> Result<(), Failure> {
         let puts = binary
             .into_iter()
-            .map(async |(key, value)| requester.put_bytes(key.into(), value.into(), 0).await);
-        stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await?;
-        Ok(count)
+            .map(async |(key, value)| self.requester.put_bytes(key.into(), value.into(), 0).await);
+        stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await
     }
 
     /// Skips keys with an empty value and rejects all others. Called if the cluster does not run
