@@ -14,8 +14,27 @@ const BLUE: RGBColor = RGBColor(0x1f, 0x77, 0xb4);
 const ORANGE: RGBColor = RGBColor(0xe6, 0x7e, 0x22);
 const RED: RGBColor = RGBColor(0xc0, 0x39, 0x2b);
 
-/// A data series: its name, its colour, and a function that returns its value for a slice.
-type DataSeries = (&'static str, RGBColor, fn(&Slice) -> f64);
+const WIDTH: u32 = 900;
+/// The height of each of the two charts.
+const CHART_HEIGHT: u32 = 280;
+
+/// One line of a chart.
+struct DataSeries {
+    name: &'static str,
+    colour: RGBColor,
+    value_of: fn(&Slice) -> f64,
+}
+
+const RATE_SERIES: [DataSeries; 2] = [
+    DataSeries { name: "done", colour: BLUE, value_of: Slice::per_second },
+    DataSeries { name: "failed", colour: RED, value_of: failures_per_second },
+];
+
+const LATENCY_SERIES: [DataSeries; 3] = [
+    DataSeries { name: "99%", colour: RED, value_of: |slice| slice.latency.p99_ms },
+    DataSeries { name: "95%", colour: ORANGE, value_of: |slice| slice.latency.p95_ms },
+    DataSeries { name: "median", colour: BLUE, value_of: |slice| slice.latency.p50_ms },
+];
 
 /// Draws the run as SVG, with operations per second above and latency below.
 ///
@@ -23,33 +42,23 @@ type DataSeries = (&'static str, RGBColor, fn(&Slice) -> f64);
 /// Returns an error if drawing fails, which is a bug in this program.
 pub fn draw(report: &Report) -> anyhow::Result<String> {
     let mut svg = String::new();
-    let area = SVGBackend::with_string(&mut svg, (900, 560)).into_drawing_area();
-    let result = area.fill(&WHITE).and_then(|()| {
-        let (upper_area, lower_area) = area.split_vertically(280);
-        let title = format!(
-            "operations per second, {} clients, {}",
-            report.asked.clients, report.asked.mix
-        );
-        draw_chart(
-            &upper_area,
-            &title,
-            &report.slices,
-            &[("done", BLUE, Slice::per_second), ("failed", RED, failure_count)],
-        )?;
-        let latency_series: [DataSeries; 3] = [
-            ("99%", RED, |slice| slice.latency.p99_ms),
-            ("95%", ORANGE, |slice| slice.latency.p95_ms),
-            ("median", BLUE, |slice| slice.latency.p50_ms),
-        ];
-        draw_chart(&lower_area, "latency in milliseconds", &report.slices, &latency_series)?;
-        area.present()
-    });
-    drop(area);
-    result.context("cannot draw the chart")?;
+    draw_charts(&mut svg, report).context("cannot draw the chart")?;
     Ok(svg)
 }
 
-fn failure_count(slice: &Slice) -> f64 {
+fn draw_charts(svg: &mut String, report: &Report) -> Result<(), DrawingAreaErrorKind<io::Error>> {
+    let area = SVGBackend::with_string(svg, (WIDTH, 2 * CHART_HEIGHT)).into_drawing_area();
+    area.fill(&WHITE)?;
+
+    let (upper_area, lower_area) = area.split_vertically(CHART_HEIGHT);
+    let title =
+        format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
+    draw_chart(&upper_area, &title, &report.slices, &RATE_SERIES)?;
+    draw_chart(&lower_area, "latency in milliseconds", &report.slices, &LATENCY_SERIES)?;
+    area.present()
+}
+
+fn failures_per_second(slice: &Slice) -> f64 {
     slice.failed as f64 / slice.seconds.max(1e-9)
 }
 
@@ -64,8 +73,9 @@ fn draw_chart(
     slices: &[Slice],
     lines: &[DataSeries],
 ) -> Result<(), DrawingAreaErrorKind<io::Error>> {
+    // Draw the axes, with some space above the highest value.
     let max_value =
-        lines.iter().flat_map(|(_, _, value_of)| slices.iter().map(value_of)).fold(0.0, f64::max);
+        lines.iter().flat_map(|line| slices.iter().map(line.value_of)).fold(0.0, f64::max);
     let width = slices.iter().map(|slice| slice.from + slice.seconds).fold(1.0, f64::max);
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
@@ -76,17 +86,18 @@ fn draw_chart(
     let mut mesh = chart.configure_mesh();
     mesh.x_label_formatter(&label).y_label_formatter(&label);
     mesh.light_line_style(WHITE).x_desc("seconds").draw()?;
-    for (name, colour, value_of) in lines {
+
+    for &DataSeries { name, colour, value_of } in lines {
         // Each value covers a whole second, so draw a step chart instead of interpolating.
         let steps = slices.iter().flat_map(|slice| {
             [(slice.from, value_of(slice)), (slice.from + slice.seconds, value_of(slice))]
         });
-        let colour = *colour;
         chart
             .draw_series(LineSeries::new(steps, colour.stroke_width(2)))?
-            .label(*name)
+            .label(name)
             .legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], colour.stroke_width(2)));
     }
+
     chart
         .configure_series_labels()
         .position(SeriesLabelPosition::LowerRight)

@@ -47,7 +47,7 @@ impl Store for Http {
         if self.servers.is_empty() {
             anyhow::bail!("no server address given; specify at least one");
         }
-        let mut entries = Vec::new();
+        let mut connected = Vec::new();
         for number in clients {
             let mut client = HttpClient {
                 http: self.clone(),
@@ -55,20 +55,10 @@ impl Store for Http {
                 connection: None,
                 buffer: Vec::new(),
             };
-            let mut last_error = String::new();
-            for _ in 0..self.servers.len() {
-                match client.open().await {
-                    Ok(()) => break,
-                    Err(error) => {
-                        last_error = format!("cannot connect to {}: {error}", client.server())
-                    }
-                }
-                client.server_index += 1;
-            }
-            anyhow::ensure!(client.connection.is_some(), last_error);
-            entries.push(client);
+            client.open_any().await?;
+            connected.push(client);
         }
-        Ok(entries)
+        Ok(connected)
     }
 }
 
@@ -77,6 +67,13 @@ impl Store for Http {
 struct ResponseBody {
     value: Option<String>,
     error: Option<String>,
+}
+
+/// The status of a response, and the position of its body in the buffer.
+struct ResponseHead {
+    status: u16,
+    body_start: usize,
+    body_end: usize,
 }
 
 impl HttpClient {
@@ -93,6 +90,25 @@ impl HttpClient {
         Ok(())
     }
 
+    /// Connects to the first server that accepts, starting with the current one.
+    async fn open_any(&mut self) -> anyhow::Result<()> {
+        let mut last_error = String::new();
+        for _ in 0..self.http.servers.len() {
+            match self.open().await {
+                Ok(()) => return Ok(()),
+                Err(error) => last_error = format!("cannot connect to {}: {error}", self.server()),
+            }
+            self.fail_over();
+        }
+        anyhow::bail!(last_error)
+    }
+
+    /// Closes the connection. The next request goes to the next server.
+    fn fail_over(&mut self) {
+        self.connection = None;
+        self.server_index += 1;
+    }
+
     /// Writes the request into the buffer.
     fn write(&mut self, call: &KvCall) {
         let (method, body) = match call {
@@ -104,11 +120,12 @@ impl HttpClient {
                 Some(("application/json", serde_json::json!({ "append": value }).to_string())),
             ),
             KvCall::Cas { from, to, .. } => {
-                let from = (!from.is_empty()).then_some(from);
+                let from = if from.is_empty() { None } else { Some(from) };
                 let body = serde_json::json!({ "value": to, "if": from });
                 ("PUT", Some(("application/json", body.to_string())))
             }
         };
+
         let mut out = std::mem::take(&mut self.buffer);
         out.clear();
         let key = utf8_percent_encode(call.key(), RESERVED);
@@ -123,31 +140,30 @@ impl HttpClient {
         self.buffer = out;
     }
 
-    /// Sends the buffer and reads the response into it. Returns the status and the offset of the
-    /// body.
-    async fn exchange(&mut self) -> io::Result<(u16, usize)> {
+    /// Sends the buffer and reads the response into it.
+    async fn exchange(&mut self) -> io::Result<ResponseHead> {
         let stream = self.connection.as_mut().ok_or(ErrorKind::NotConnected)?;
         stream.write_all(&self.buffer).await?;
         self.buffer.clear();
+
         loop {
             if stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            if let Some((status, body_start, end)) = parse_head(&self.buffer)? {
-                while self.buffer.len() < end {
+            if let Some(head) = parse_head(&self.buffer)? {
+                while self.buffer.len() < head.body_end {
                     if stream.read_buf(&mut self.buffer).await? == 0 {
                         return Err(ErrorKind::UnexpectedEof.into());
                     }
                 }
-                return Ok((status, body_start));
+                return Ok(head);
             }
         }
     }
 }
 
-/// Returns the response status and the start and end offsets of the body, or `None` if the header
-/// is incomplete.
-fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
+/// Parses the start of a response. Returns `None` if the header is incomplete.
+fn parse_head(bytes: &[u8]) -> io::Result<Option<ResponseHead>> {
     let invalid_data_error = |error: &str| io::Error::new(ErrorKind::InvalidData, error.to_owned());
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
@@ -155,15 +171,20 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
         .parse(bytes)
         .map_err(|error| invalid_data_error(&format!("invalid HTTP response: {error}")))?;
     let httparse::Status::Complete(body_start) = status else { return Ok(None) };
-    let length =
-        response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
-    let length = length
-        .and_then(|header| std::str::from_utf8(header.value).ok()?.trim().parse::<usize>().ok());
-    let length = length.ok_or_else(|| invalid_data_error("the response has no Content-Length"))?;
+
+    let length = content_length(response.headers)
+        .ok_or_else(|| invalid_data_error("the response has no Content-Length"))?;
     if length > MAX_RESPONSE_BYTES {
         return Err(invalid_data_error("the response is too large"));
     }
-    Ok(Some((response.code.unwrap_or_default(), body_start, body_start + length)))
+    let status = response.code.unwrap_or_default();
+    Ok(Some(ResponseHead { status, body_start, body_end: body_start + length }))
+}
+
+fn content_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
+    let header =
+        headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"))?;
+    std::str::from_utf8(header.value).ok()?.trim().parse().ok()
 }
 
 impl Client for HttpClient {
@@ -171,27 +192,25 @@ impl Client for HttpClient {
         if self.connection.is_none()
             && let Err(error) = self.open().await
         {
-            self.server_index += 1;
+            self.fail_over();
             return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
         }
+
         self.write(&call);
-        let limit = self.http.timeout;
-        let response = timeout(limit, self.exchange()).await;
-        let (status, body_start) =
-            match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-                Ok(response) => response,
-                Err(error) => {
-                    // Any data still in flight on this connection belongs to an earlier request.
-                    self.connection = None;
-                    self.server_index += 1;
-                    return Err(OperationError::unknown(format!("no response: {}", error.kind())));
-                }
-            };
-        let outcome = outcome(&call, status, &self.buffer[body_start..]);
+        let response = timeout(self.http.timeout, self.exchange()).await;
+        let head = match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            Ok(head) => head,
+            Err(error) => {
+                // Any data still in flight on this connection belongs to an earlier request.
+                self.fail_over();
+                return Err(OperationError::unknown(format!("no response: {}", error.kind())));
+            }
+        };
+
+        let outcome = outcome(&call, head.status, &self.buffer[head.body_start..]);
         if outcome.is_err() {
             // This server may be partitioned, so try the next one.
-            self.connection = None;
-            self.server_index += 1;
+            self.fail_over();
         }
         outcome
     }

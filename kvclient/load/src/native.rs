@@ -67,16 +67,20 @@ impl Native {
         // again.
         let pause = Duration::from_millis(10);
         let timeouts = Patience { operation: self.timeout, pause, ..Patience::default() };
+
         let mut clients = Vec::new();
         let mut connections = Connections::new();
         for number in numbers {
             let ClientIdLease { client_id, last_op } =
                 cluster.ask(async |node| node.lease(context()).await).await?;
             let me = Node::Client(client_id);
-            // Every connection to a server is shared by the same number of clients.
+
+            // Open new connections after every `share` clients per server, so that all connections
+            // are shared by the same number of clients.
             if clients.len().is_multiple_of(self.share.max(1) * members.len()) {
                 connections = self.connections(&status.cluster, &members, me);
             }
+
             let host = RealHost::without_disk(me, 1, HostOptions::default(), false)?;
             let end_for = |(server, connection): (&Server, &Connection<_, _>)| {
                 (*server, End::over_tcp(me, Rc::new(|| None), connection.clone()))
@@ -90,8 +94,10 @@ impl Native {
                 .map(end_for);
             clients.push(KvClient::start_after(host, client_id, last_op, ends, timeouts));
         }
-        let space = Rc::new(Space { cluster, last_answer: Mutex::default() });
-        let wrap = |client| NativeClient { client, space: space.clone(), was_full: false };
+
+        let full_check = Rc::new(FullCheck { cluster, last_answer: Mutex::default() });
+        let wrap =
+            |client| NativeClient { client, full_check: full_check.clone(), was_full: false };
         Ok(clients.into_iter().map(wrap).collect())
     }
 }
@@ -105,26 +111,36 @@ impl Store for Native {
 }
 
 /// Asks whether the store is full, at most once a second for all clients of a thread.
-struct Space {
+struct FullCheck {
     cluster: Cluster,
-    last_answer: Mutex<Option<(Instant, bool)>>,
+    /// Locked while the cluster is asked, so that other clients wait for that answer.
+    last_answer: Mutex<Option<FullAnswer>>,
 }
 
-impl Space {
+struct FullAnswer {
+    is_full: bool,
+    received_at: Instant,
+}
+
+impl FullCheck {
     async fn is_full(&self) -> bool {
         let mut last_answer = self.last_answer.lock().await;
-        if last_answer.is_none_or(|(at, _)| at.elapsed() > Duration::from_secs(1)) {
-            let is_full = self.cluster.is_full().await;
-            *last_answer = Some((Instant::now(), is_full));
+        if let Some(answer) = &*last_answer
+            && answer.received_at.elapsed() <= Duration::from_secs(1)
+        {
+            return answer.is_full;
         }
-        last_answer.is_some_and(|(_, is_full)| is_full)
+
+        let is_full = self.cluster.is_full().await;
+        *last_answer = Some(FullAnswer { is_full, received_at: Instant::now() });
+        is_full
     }
 }
 
 /// A client of the native protocol.
 pub struct NativeClient {
     client: KvClient,
-    space: Rc<Space>,
+    full_check: Rc<FullCheck>,
     /// Whether the store was full at the last write. Further ones then fail without a timeout.
     was_full: bool,
 }
@@ -133,13 +149,15 @@ impl Client for NativeClient {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         const FULL: &str = "the store is full; delete keys and then run `kv compact`";
 
+        // While the store stays full, refuse writes at once.
         let needs_space = !matches!(call, KvCall::Get { .. } | KvCall::Delete { .. });
         if needs_space && self.was_full {
-            self.was_full = Box::pin(self.space.is_full()).await;
+            self.was_full = Box::pin(self.full_check.is_full()).await;
             if self.was_full {
                 return Err(OperationError::refused(FULL));
             }
         }
+
         let error = match self.client.operate(call).await {
             Ok(outcome) => return Ok(outcome),
             Err(KvError::NoQuorum { .. }) => {
@@ -153,7 +171,12 @@ impl Client for NativeClient {
                 return Err(OperationError::unknown("unexpected response"));
             }
         };
-        self.was_full = needs_space && Box::pin(self.space.is_full()).await;
-        Err(if self.was_full { OperationError { kind: FULL.to_owned(), ..error } } else { error })
+
+        // A full store refuses writes just like one without a quorum, so ask for the cause.
+        self.was_full = needs_space && Box::pin(self.full_check.is_full()).await;
+        if self.was_full {
+            return Err(OperationError { kind: FULL.to_owned(), ..error });
+        }
+        Err(error)
     }
 }

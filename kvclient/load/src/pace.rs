@@ -53,10 +53,15 @@ impl Schedule {
         if number >= self.max_operations {
             return None;
         }
+
+        // Without a rate, the operation starts at once.
         let now = Instant::now();
         if self.interval_ns == 0.0 {
-            return self.end.is_none_or(|end| now < end).then_some((number, now));
+            let is_over = self.end.is_some_and(|end| now >= end);
+            return if is_over { None } else { Some((number, now)) };
         }
+
+        // At a fixed rate, a late operation still counts from the time at which it was due.
         let due = self.start + Duration::from_nanos((number as f64 * self.interval_ns) as u64);
         if self.end.is_some_and(|end| due >= end) {
             return None;

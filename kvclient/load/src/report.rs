@@ -1,7 +1,7 @@
 //! The results of a run, as text and JSON.
 
 use crate::plan::{Length, Plan};
-use crate::tally::{LatencyHistogram, Tally};
+use crate::tally::{LatencyHistogram, Outage, Tally};
 use crate::work::{KeyDistribution, Kind};
 use raftlab_table::{LEFT, RIGHT};
 use serde::Serialize;
@@ -136,12 +136,11 @@ impl Report {
         plan: &Plan,
         elapsed: Duration,
         total: &Tally,
-        longest_outage: (Duration, Duration),
+        longest_outage: Outage,
         slices: Vec<Slice>,
     ) -> Report {
         let latencies = total.all_latencies();
         let seconds = elapsed.as_secs_f64();
-        let (outage_start, outage_length) = longest_outage;
         let mut kinds = BTreeMap::new();
         for (kind, times) in &total.latencies {
             let latency = Latency::from_histogram(times);
@@ -166,8 +165,8 @@ impl Report {
             latency: Latency::from_histogram(&latencies),
             kinds,
             not_swapped: total.not_swapped,
-            longest_silence_ms: outage_length.as_secs_f64() * 1e3,
-            silence_from: outage_start.as_secs_f64(),
+            longest_silence_ms: longest_outage.length.as_secs_f64() * 1e3,
+            silence_from: longest_outage.start.as_secs_f64(),
             slices,
         }
     }

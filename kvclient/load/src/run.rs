@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -52,20 +52,22 @@ pub enum LoadError {
 
 impl Plan {
     fn check(&self) -> Result<(), LoadError> {
-        let reject_if = |is_invalid: bool, reason| {
-            if is_invalid { Err(LoadError::Plan(reason)) } else { Ok(()) }
+        let problem = if self.clients == 0 {
+            "the number of clients must be at least 1"
+        } else if self.clients > 100_000 {
+            "the number of clients must not exceed 100000"
+        } else if self.threads == 0 {
+            "the number of threads must be at least 1"
+        } else if self.rate.is_some_and(|rate| !(0.001..=1e9).contains(&rate)) {
+            "the rate must be between 0.001 and 1000000000 operations per second"
+        } else if self.work.keys == 0 {
+            "the number of keys must be at least 1"
+        } else if matches!(self.length, Length::Time(Duration::ZERO) | Length::Operations(0)) {
+            "the duration or number of operations must be greater than 0"
+        } else {
+            return Ok(());
         };
-        reject_if(self.clients == 0, "the number of clients must be at least 1")?;
-        reject_if(self.clients > 100_000, "the number of clients must not exceed 100000")?;
-        reject_if(self.threads == 0, "the number of threads must be at least 1")?;
-        let rate = self.rate.unwrap_or(1.0);
-        reject_if(
-            !(0.001..=1e9).contains(&rate),
-            "the rate must be between 0.001 and 1000000000 operations per second",
-        )?;
-        reject_if(self.work.keys == 0, "the number of keys must be at least 1")?;
-        let is_empty = matches!(self.length, Length::Time(Duration::ZERO) | Length::Operations(0));
-        reject_if(is_empty, "the duration or number of operations must be greater than 0")
+        Err(LoadError::Plan(problem))
     }
 }
 
@@ -93,79 +95,84 @@ pub fn run<S: Store>(
     plan.check()?;
     let history_error =
         |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
-    let history = plan
-        .history
-        .as_deref()
-        .map(History::create)
-        .transpose()
-        .map_err(history_error)?
-        .map(Arc::new);
-    let threads = plan.threads.min(plan.clients);
-    let (ready, connected) = mpsc::channel();
-    let (report_sender, reports) = mpsc::channel();
-    let mut start_senders = Vec::new();
-    let mut workers = Vec::new();
-    for thread in 0..threads {
-        let clients = plan.clients * thread / threads..plan.clients * (thread + 1) / threads;
-        let (start, started) = oneshot::channel();
-        start_senders.push(start);
-        let store = store.clone();
-        let ready = ready.clone();
-        let report_sender = report_sender.clone();
-        let thread = thread::Builder::new().name(format!("clients-{thread}"));
-        workers.push(thread.spawn(move || {
-            if let Err(error) =
-                labrpc::real::run(run_thread(store, clients, ready.clone(), started, report_sender))
-            {
-                // The run cannot start without this thread's runtime.
-                let _ = ready.send(Err(error.into()));
-            }
-        })?);
-    }
-    drop((ready, report_sender));
-    for _ in 0..threads {
-        let result =
-            connected.recv().unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
-        result.map_err(|error| LoadError::Connect(format!("{error:#}")))?;
-    }
-
-    let start = Instant::now();
-    let (warm_up, time, max_operations) = match plan.length {
-        Length::Time(time) => (plan.warm_up, Some(time), None),
-        Length::Operations(count) => (Duration::ZERO, None, Some(count)),
+    let history = match &plan.history {
+        Some(path) => Some(Arc::new(History::create(path).map_err(history_error)?)),
+        None => None,
     };
-    let measurement_start = start + warm_up;
-    let shared = Arc::new(Shared {
-        schedule: Schedule::new(
-            start,
-            time.map(|time| measurement_start + time),
-            plan.rate,
-            max_operations,
-        ),
-        start,
-        measurement_start,
-        outages: OutageTracker::default(),
-        history: history.clone(),
-        workload: plan.work.clone(),
-    });
-    shared.outages.begin(warm_up);
+
+    // Start the clock once all clients have connected.
+    let Workers { handles, start_senders, reports } = Workers::connect(store, plan)?;
+    let shared = Arc::new(Shared::start(plan, history));
     for start in start_senders {
         // A missing thread is detected below.
         let _ = start.send(shared.clone());
     }
-    let (total, slices) = collect_results(&reports, threads, &mut progress);
-    let elapsed = measurement_start.elapsed();
-    for thread in workers {
-        if let Err(payload) = thread.join() {
+
+    // Collect the results until all threads have finished.
+    let Results { total, slices } = collect_results(&reports, handles.len(), &mut progress);
+    let elapsed = shared.measurement_start.elapsed();
+    for handle in handles {
+        if let Err(payload) = handle.join() {
             std::panic::resume_unwind(payload);
         }
     }
-    shared.outages.end_gap(start.elapsed());
-    if let Some(history) = history {
-        history.finish(start.elapsed()).map_err(history_error)?;
+
+    shared.outages.end_gap(shared.start.elapsed());
+    if let Some(history) = &shared.history {
+        history.finish(shared.start.elapsed()).map_err(history_error)?;
     }
-    let (from, length) = shared.outages.longest();
-    Ok(Report::new(plan, elapsed, &total, (from.saturating_sub(warm_up), length), slices))
+
+    // The report counts time from the end of the warm-up.
+    let mut outage = shared.outages.longest();
+    outage.start = outage.start.saturating_sub(shared.measurement_start - shared.start);
+    Ok(Report::new(plan, elapsed, &total, outage, slices))
+}
+
+/// The threads that run the clients.
+struct Workers {
+    handles: Vec<JoinHandle<()>>,
+    /// Each thread waits for the shared state before it starts its clients.
+    start_senders: Vec<oneshot::Sender<Arc<Shared>>>,
+    reports: mpsc::Receiver<ThreadReport>,
+}
+
+impl Workers {
+    /// Spawns the threads, and waits until all their clients have connected.
+    fn connect<S: Store>(store: &S, plan: &Plan) -> Result<Workers, LoadError> {
+        let threads = plan.threads.min(plan.clients);
+        let (ready, connected) = mpsc::channel();
+        let (report_sender, reports) = mpsc::channel();
+        let mut start_senders = Vec::new();
+        let mut handles = Vec::new();
+
+        for thread in 0..threads {
+            let clients = plan.clients * thread / threads..plan.clients * (thread + 1) / threads;
+            let (start, started) = oneshot::channel();
+            start_senders.push(start);
+            let store = store.clone();
+            let ready = ready.clone();
+            let report_sender = report_sender.clone();
+            let builder = thread::Builder::new().name(format!("clients-{thread}"));
+            handles.push(builder.spawn(move || {
+                let work = run_thread(store, clients, ready.clone(), started, report_sender);
+                if let Err(error) = labrpc::real::run(work) {
+                    // The run cannot start without this thread's runtime.
+                    let _ = ready.send(Err(error.into()));
+                }
+            })?);
+        }
+
+        // Drop these senders, so that the channels close when the threads end.
+        drop(ready);
+        drop(report_sender);
+        for _ in 0..threads {
+            let result = connected
+                .recv()
+                .unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
+            result.map_err(|error| LoadError::Connect(format!("{error:#}")))?;
+        }
+        Ok(Workers { handles, start_senders, reports })
+    }
 }
 
 /// One thread's results for one second.
@@ -177,38 +184,58 @@ struct ThreadReport {
     tally: Tally,
 }
 
+/// One second's results from the threads that have reported it so far.
+#[derive(Default)]
+struct PendingSecond {
+    thread_count: usize,
+    /// The longest interval that any of them has reported.
+    length: Duration,
+    tally: Tally,
+}
+
+/// The combined results of all threads.
+#[derive(Default)]
+struct Results {
+    total: Tally,
+    slices: Vec<Slice>,
+}
+
+impl Results {
+    /// Adds the second with this zero-based index, and passes it to `progress`.
+    fn add(&mut self, number: u32, second: PendingSecond, progress: &mut impl FnMut(&Slice)) {
+        let from = REPORT_INTERVAL * number;
+        let slice = Slice::new(from.as_secs_f64(), second.length.as_secs_f64(), &second.tally);
+        progress(&slice);
+        self.slices.push(slice);
+        self.total.add(second.tally);
+    }
+}
+
 /// Combines the results of all threads until they have finished.
 fn collect_results(
     reports: &mpsc::Receiver<ThreadReport>,
     threads: usize,
     progress: &mut impl FnMut(&Slice),
-) -> (Tally, Vec<Slice>) {
-    let mut total = Tally::default();
-    let mut slices = Vec::new();
-    let mut pending: BTreeMap<u32, (usize, Duration, Tally)> = BTreeMap::new();
-    let mut close = |number: u32, length: Duration, tally: Tally| {
-        let slice =
-            Slice::new((REPORT_INTERVAL * number).as_secs_f64(), length.as_secs_f64(), &tally);
-        progress(&slice);
-        slices.push(slice);
-        total.add(tally);
-    };
+) -> Results {
+    let mut results = Results::default();
+    let mut pending: BTreeMap<u32, PendingSecond> = BTreeMap::new();
     for ThreadReport { number, length, tally } in reports {
-        let (count, longest, histogram) = pending.entry(number).or_default();
-        *count += 1;
-        *longest = length.max(*longest);
-        histogram.add(tally);
-        if *count == threads
-            && let Some((_, length, tally)) = pending.remove(&number)
-        {
-            close(number, length, tally);
+        let mut second = pending.remove(&number).unwrap_or_default();
+        second.thread_count += 1;
+        second.length = second.length.max(length);
+        second.tally.add(tally);
+        if second.thread_count == threads {
+            results.add(number, second, progress);
+        } else {
+            pending.insert(number, second);
         }
     }
-    // Some threads finish earlier than others.
-    for (number, (_, length, tally)) in pending {
-        close(number, length, tally);
+
+    // Some threads finish earlier than others, so the last seconds may lack their reports.
+    for (number, second) in pending {
+        results.add(number, second, progress);
     }
-    (total, slices)
+    results
 }
 
 /// Runs the clients of one thread.
@@ -219,19 +246,21 @@ async fn run_thread<S: Store>(
     started: oneshot::Receiver<Arc<Shared>>,
     report_sender: mpsc::Sender<ThreadReport>,
 ) {
-    let clients = store.connect(numbers.clone()).await;
-    let (clients, result) = match clients {
+    // Connect, and wait for the start. The run starts only if every thread has connected.
+    let (clients, result) = match store.connect(numbers.clone()).await {
         Ok(clients) => (clients, Ok(())),
         Err(error) => (Vec::new(), Err(error)),
     };
     let _ = ready.send(result);
-    // If another thread could not reach a server, the run does not start.
     let Ok(shared) = started.await else { return };
+
     let tally = Rc::new(RefCell::new(Tally::default()));
     let mut workers = JoinSet::new();
     for (number, client) in numbers.zip(clients) {
         workers.spawn_local(run_client(client, number, shared.clone(), tally.clone()));
     }
+
+    // Report once a second until all clients have finished, and then once more.
     let mut number = 0;
     let mut since = shared.measurement_start;
     let mut send_report = |number: u32| {
@@ -259,24 +288,49 @@ async fn run_thread<S: Store>(
 }
 
 impl Shared {
+    /// Starts the clock of a run.
+    fn start(plan: &Plan, history: Option<Arc<History>>) -> Shared {
+        let start = Instant::now();
+        let (warm_up, schedule) = match plan.length {
+            Length::Time(time) => {
+                let end = start + plan.warm_up + time;
+                (plan.warm_up, Schedule::new(start, Some(end), plan.rate, None))
+            }
+            Length::Operations(count) => {
+                (Duration::ZERO, Schedule::new(start, None, plan.rate, Some(count)))
+            }
+        };
+
+        let outages = OutageTracker::default();
+        outages.begin(warm_up);
+        let measurement_start = start + warm_up;
+        Shared { schedule, start, measurement_start, outages, history, workload: plan.work.clone() }
+    }
+
     /// Records the result of an operation.
     fn record_result(
         &self,
         tally: &mut Tally,
         kind: Kind,
-        (due, end): (Instant, Instant),
+        due: Instant,
+        end: Instant,
         result: &Result<KvOutcome, OperationError>,
     ) {
         if result.is_ok() && end >= self.measurement_start {
             self.outages.end_gap(end - self.start);
         }
+
+        // An operation that was due during the warm-up is not measured.
+        if due < self.measurement_start {
+            return;
+        }
         match result {
-            // The operation belongs to the warm-up.
-            _ if due < self.measurement_start => {}
             Ok(KvOutcome::Unknown {}) => tally.record_error("unknown"),
             Ok(outcome) => {
                 tally.record_success(kind, end - due);
-                tally.not_swapped += u64::from(*outcome == KvOutcome::Swapped { swapped: false });
+                if *outcome == (KvOutcome::Swapped { swapped: false }) {
+                    tally.not_swapped += 1;
+                }
             }
             Err(error) => tally.record_error(&error.kind),
         }
@@ -300,10 +354,13 @@ async fn run_client(
         if let Some(history) = &shared.history {
             history.invoke(name, count, &call, shared.start.elapsed());
         }
-        let recorded_call = calls.needs_outcomes().then(|| call.clone());
+
+        // Run the operation. Keep a copy only if the generator needs to learn from its outcome.
+        let recorded_call = if calls.needs_outcomes() { Some(call.clone()) } else { None };
         let result = client.operate(call).await;
         let end = Instant::now();
-        shared.record_result(&mut tally.borrow_mut(), kind, (due, end), &result);
+
+        shared.record_result(&mut tally.borrow_mut(), kind, due, end, &result);
         if let (Some(call), Ok(outcome)) = (&recorded_call, &result) {
             calls.record_outcome(call, outcome);
         }
@@ -314,6 +371,7 @@ async fn run_client(
             });
             history.complete(name, count, outcome, end - shared.start);
         }
+
         if failed {
             sleep(ERROR_DELAY).await;
         }

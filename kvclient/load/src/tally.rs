@@ -3,8 +3,8 @@
 use crate::work::Kind;
 use hdrhistogram::Histogram;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Latencies in microseconds, to three significant digits.
@@ -72,6 +72,14 @@ impl Tally {
     }
 }
 
+/// A period during which no client operation succeeded.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Outage {
+    /// When it began, from the start of the run.
+    pub(crate) start: Duration,
+    pub(crate) length: Duration,
+}
+
 /// Tracks the longest period during which no client operation succeeded.
 #[derive(Default)]
 pub(crate) struct OutageTracker {
@@ -79,8 +87,7 @@ pub(crate) struct OutageTracker {
     last_success_ns: AtomicU64,
     /// A copy of the longest interval so far, so that most successes do not need the lock.
     longest_ns: AtomicU64,
-    /// The start and the duration of the longest interval.
-    longest: Mutex<(u64, u64)>,
+    longest: Mutex<Outage>,
 }
 
 impl OutageTracker {
@@ -93,22 +100,23 @@ impl OutageTracker {
     pub(crate) fn end_gap(&self, at: Duration) {
         let at = nanos(at);
         let last = self.last_success_ns.fetch_max(at, Ordering::Relaxed);
-        let length = at.saturating_sub(last);
-        if length > self.longest_ns.load(Ordering::Relaxed) {
-            let mut longest =
-                self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            if length > longest.1 {
-                *longest = (last, length);
-                self.longest_ns.store(length, Ordering::Relaxed);
-            }
+        let length_ns = at.saturating_sub(last);
+        if length_ns <= self.longest_ns.load(Ordering::Relaxed) {
+            return;
+        }
+
+        // Compare again under the lock, because another thread may have recorded a longer gap.
+        let length = Duration::from_nanos(length_ns);
+        let mut longest = self.longest.lock().unwrap_or_else(PoisonError::into_inner);
+        if length > longest.length {
+            *longest = Outage { start: Duration::from_nanos(last), length };
+            self.longest_ns.store(length_ns, Ordering::Relaxed);
         }
     }
 
-    /// Returns the start and the duration of the longest interval.
-    pub(crate) fn longest(&self) -> (Duration, Duration) {
-        let (from, length) =
-            *self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        (Duration::from_nanos(from), Duration::from_nanos(length))
+    /// Returns the longest interval so far.
+    pub(crate) fn longest(&self) -> Outage {
+        *self.longest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -154,8 +154,8 @@ impl KeyDistribution {
             KeyDistribution::Each => number % keys,
             KeyDistribution::Uniform => random.random_range(0..keys),
             KeyDistribution::Skewed => {
-                // The first fraction f of the keys receives f^(1 / bend) of the operations: 0.8 for
-                // f = 0.2.
+                // The first fraction f of the keys receives f^(1 / exponent) of the operations: 0.8
+                // for f = 0.2.
                 let exponent = 0.2_f64.ln() / 0.8_f64.ln();
                 let rank = random.random::<f64>().powf(exponent) * keys as f64;
                 (rank as u64).min(keys - 1)
@@ -210,6 +210,8 @@ pub(crate) struct CallGenerator {
 
 impl CallGenerator {
     pub(crate) fn new(work: &Workload, client: usize) -> CallGenerator {
+        // Give each client its own seed. The multiplier, 2^64 divided by the golden ratio, spreads
+        // consecutive numbers over all bits.
         let stream = (client as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         CallGenerator {
             workload: work.clone(),
