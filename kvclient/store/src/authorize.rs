@@ -39,7 +39,12 @@ impl Requirement<'_> {
             let Operation::Txn(txn) = operation else { return false };
             txn.compare.is_empty() && txn.success.iter().chain(&txn.failure).all(is_empty)
         }
-        matches!(self, Requirement::Operation(operation) | Requirement::Command(Command::Do(operation)) if is_empty(operation))
+        match self {
+            Requirement::Operation(operation) | Requirement::Command(Command::Do(operation)) => {
+                is_empty(operation)
+            }
+            _ => false,
+        }
     }
 }
 
@@ -54,24 +59,30 @@ impl Store {
         caller: &Caller,
         requirement: Requirement<'_>,
     ) -> Result<(), AuthError> {
-        let (name, login) = match caller {
-            _ if !self.auth.enabled => return Ok(()),
+        if !self.auth.enabled {
+            return Ok(());
+        }
+        let (name, password_revision) = match caller {
             Caller::Server => return Ok(()),
             Caller::Anonymous if requirement.is_empty_transaction() => return Ok(()),
             Caller::Anonymous => return Err(AuthError::LoginRequired),
-            Caller::User { name, password_revision } => (name, password_revision),
+            Caller::User { name, password_revision } => (name, *password_revision),
         };
-        let user = self.auth.users.get(name);
-        let user = match login {
-            Some(login) => user
-                .filter(|user| user.password_revision == *login)
-                .ok_or(AuthError::InvalidToken)?,
-            None => user.ok_or(AuthError::UnknownCertificate)?,
+
+        // The user must still exist. A login with a password also ends when the password changes.
+        let user = match (self.auth.users.get(name), password_revision) {
+            (Some(user), None) => user,
+            (None, None) => return Err(AuthError::UnknownCertificate),
+            (Some(user), Some(revision)) if user.password_revision == revision => user,
+            (_, Some(_)) => return Err(AuthError::InvalidToken),
         };
-        let rights =
-            || Rights { store: self, name, user, grants: self.grants.get(&self.auth, name, user) };
-        let is_allowed = user.roles.contains(ROOT) || rights().satisfies(requirement);
-        if is_allowed { Ok(()) } else { Err(AuthError::PermissionDenied) }
+        if user.roles.contains(ROOT) {
+            return Ok(());
+        }
+
+        let grants = self.grants.get(&self.auth, name, user);
+        let rights = Rights { store: self, name, user, grants };
+        if rights.satisfies(requirement) { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 }
 
@@ -115,7 +126,8 @@ impl Rights<'_> {
         match operation {
             Operation::Read(read) => self.covers(Access::Read, &read.keys),
             Operation::Put(put) => {
-                // A foreign key on a lease would stop its holder from renewing it.
+                // Attaching a key to a lease needs write access to the lease's other keys.
+                // Otherwise, a foreign key could stop the lease's holder from renewing it.
                 self.covers_key(write_access(put.previous), &put.key)
                     && put.lease.is_none_or(|lease| self.covers_lease(Access::Write, lease))
             }
@@ -131,26 +143,23 @@ impl Rights<'_> {
         }
     }
 
+    /// Whether every key that is attached to a lease is covered by a permission.
     fn covers_lease(&self, access: Access, lease: LeaseId) -> bool {
         if access == Access::ReadWrite {
             return self.covers_lease(Access::Read, lease)
                 && self.covers_lease(Access::Write, lease);
         }
         let Some(LeaseState { keys, .. }) = self.store.leases.get(&lease) else { return true };
-        // Every put with a lease gets here, so skip all keys that are in the same range.
+
+        // Check one key per granted range, and skip the others in that range. Every put with a
+        // lease gets here, and a lease may have many keys.
         let mut next = keys.first();
         while let Some(key) = next {
-            let Some(end) = self.end_of_range(access, key) else { return false };
-            next = end.and_then(|end| keys.range::<Bytes, _>(end..).next());
+            let Some(range) = self.grants.range_containing(access, key) else { return false };
+            let Some(end) = &range.end else { return true };
+            next = keys.range::<Bytes, _>(end..).next();
         }
         true
-    }
-
-    /// Returns the end of the granted range that has this key, or `None` if no range has it.
-    fn end_of_range(&self, access: Access, key: &Bytes) -> Option<Option<&Bytes>> {
-        let ranges = &self.grants[usize::from(access == Access::Write)];
-        let (_, end) = ranges[..ranges.partition_point(|(start, _)| start <= key)].last()?;
-        end.as_ref().is_none_or(|end| key < end).then_some(end.as_ref())
     }
 
     fn covers_key(&self, access: Access, key: &Bytes) -> bool {
@@ -163,7 +172,8 @@ impl Rights<'_> {
         if access == Access::ReadWrite {
             return self.covers(Access::Read, keys) && self.covers(Access::Write, keys);
         }
-        let end = self.end_of_range(access, keys.first());
-        end.is_some_and(|end| end.is_none_or(|end| !keys.contains(end)))
+        // Granted ranges do not touch, so the one with the first key must contain all the others.
+        let Some(range) = self.grants.range_containing(access, keys.first()) else { return false };
+        range.end.as_ref().is_none_or(|end| !keys.contains(end))
     }
 }

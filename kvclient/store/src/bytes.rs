@@ -20,9 +20,15 @@ pub struct Bytes(Repr);
 /// key.
 #[derive(Clone)]
 enum Repr {
-    Inline(u8, [u8; MAX_INLINE_BYTES]),
-    /// The string starts at this offset, after a header.
-    Shared(u8, Arc<[u8]>),
+    Inline {
+        length: u8,
+        bytes: [u8; MAX_INLINE_BYTES],
+    },
+    /// The string starts at `offset`, after a header.
+    Shared {
+        offset: u8,
+        bytes: Arc<[u8]>,
+    },
 }
 
 impl Bytes {
@@ -31,23 +37,25 @@ impl Bytes {
         let offset = u8::try_from(header.len()).expect("headers are short");
         // This allocates once, whereas converting a `Vec` would allocate and copy again.
         let mut joined: Arc<[u8]> = std::iter::repeat_n(0, header.len() + bytes.len()).collect();
-        let parts = Arc::get_mut(&mut joined).expect("it is new").split_at_mut(header.len());
-        parts.0.copy_from_slice(header);
-        parts.1.copy_from_slice(bytes);
-        Bytes(Repr::Shared(offset, joined))
+        let buffer = Arc::get_mut(&mut joined).expect("it is new");
+        let (header_part, string_part) = buffer.split_at_mut(header.len());
+        header_part.copy_from_slice(header);
+        string_part.copy_from_slice(bytes);
+        Bytes(Repr::Shared { offset, bytes: joined })
     }
 
     #[inline]
     pub(crate) fn header(&self) -> &[u8] {
         match &self.0 {
-            Repr::Inline(..) => &[],
-            Repr::Shared(offset, bytes) => &bytes[..usize::from(*offset)],
+            Repr::Inline { .. } => &[],
+            Repr::Shared { offset, bytes } => &bytes[..usize::from(*offset)],
         }
     }
 
     /// Returns an estimate of the memory that it takes on the heap.
     pub(crate) fn heap_bytes(&self) -> u64 {
-        let Repr::Shared(_, bytes) = &self.0 else { return 0 };
+        let Repr::Shared { bytes, .. } = &self.0 else { return 0 };
+        // An `Arc` stores two reference counts before its data.
         let size = 2 * size_of::<usize>() + bytes.len();
         // Allocators have about four size classes for each power of two.
         size.next_multiple_of((size.next_power_of_two() / 8).clamp(16, 4096)) as u64
@@ -60,8 +68,8 @@ impl Deref for Bytes {
     #[inline]
     fn deref(&self) -> &[u8] {
         match &self.0 {
-            Repr::Inline(length, bytes) => &bytes[..usize::from(*length)],
-            Repr::Shared(offset, bytes) => &bytes[usize::from(*offset)..],
+            Repr::Inline { length, bytes } => &bytes[..usize::from(*length)],
+            Repr::Shared { offset, bytes } => &bytes[usize::from(*offset)..],
         }
     }
 }
@@ -96,10 +104,14 @@ impl Ord for Bytes {
     #[inline(always)]
     fn cmp(&self, second: &Bytes) -> Ordering {
         match (&self.0, &second.0) {
-            // The padding is zeros, so this gives the order of the slices without a call to
-            // `memcmp`.
-            (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
-                let ((start, end), (other_start, other_end)) = (to_words(bytes), to_words(other));
+            // Compare two inline strings as numbers, and then by length. The padding is zeros, so
+            // this gives the order of the slices without a call to `memcmp`.
+            (
+                Repr::Inline { length, bytes },
+                Repr::Inline { length: other_length, bytes: other },
+            ) => {
+                let (start, end) = to_words(bytes);
+                let (other_start, other_end) = to_words(other);
                 if start != other_start {
                     return start.cmp(&other_start);
                 }
@@ -110,13 +122,14 @@ impl Ord for Bytes {
     }
 }
 
-/// Kept apart, so that the comparison of short strings is small enough to inline.
+/// A separate function, so that the comparison of short strings is small enough to inline.
 #[inline(never)]
 fn compare_slices(first: &Bytes, second: &Bytes) -> Ordering {
     (**first).cmp(&**second)
 }
 
-/// Returns numbers that compare like the bytes. They overlap, which does not change the order.
+/// Returns the first 16 and the last 8 bytes as numbers that compare like the bytes. The two parts
+/// overlap, which does not change the order.
 #[inline]
 fn to_words(bytes: &[u8; MAX_INLINE_BYTES]) -> (u128, u64) {
     let first = bytes.first_chunk().map_or(0, |first| u128::from_be_bytes(*first));
@@ -140,10 +153,10 @@ impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
         let bytes = bytes.as_ref();
         let mut inline = [0; MAX_INLINE_BYTES];
         let Some(prefix) = inline.get_mut(..bytes.len()) else {
-            return Bytes(Repr::Shared(0, bytes.into()));
+            return Bytes(Repr::Shared { offset: 0, bytes: bytes.into() });
         };
         prefix.copy_from_slice(bytes);
-        Bytes(Repr::Inline(bytes.len() as u8, inline))
+        Bytes(Repr::Inline { length: bytes.len() as u8, bytes: inline })
     }
 }
 

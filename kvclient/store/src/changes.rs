@@ -25,6 +25,8 @@ impl Store {
         let previous = std::mem::replace(&mut self.compacted, revision);
         self.gaps.retain(|(_, first)| *first > revision);
 
+        // Account for the newly compacted changes; they are freed later, in steps. Those at
+        // `revision` itself can still be watched, so only their deletions are counted.
         let Changes { list, compacted_count, bytes, tombstone_bytes, .. } = &mut self.changes;
         for change in list.range(*compacted_count..) {
             if change.revision > revision {
@@ -63,15 +65,15 @@ impl Store {
     pub fn from_pairs(pairs: impl Iterator<Item = (Bytes, Bytes)>, revision: Revision) -> Store {
         let mut store = Store { revision, ..Store::default() };
         for ((key, value), order) in pairs.zip(0..) {
-            let (modified, created, value) = (revision, revision, Some(value));
-            store.add_version(&key, |_| Version {
-                modified,
+            let version = Version {
+                modified: revision,
                 order,
-                value,
-                created,
+                value: Some(value),
+                created: revision,
                 version: 1,
                 lease: 0,
-            });
+            };
+            store.add_version(&key, |_| version);
         }
         store.start_without_history(0);
         store
@@ -89,7 +91,7 @@ impl Store {
         oldest
     }
 
-    /// Whether the deletions at the compacted revision take a notable share of the memory, and
+    /// Whether the deletions at the compacted revision take more than 1% of the memory, and
     /// compacting the next revision would free them.
     pub fn can_compact_deletions(&self) -> bool {
         self.revision > self.compacted
@@ -101,15 +103,11 @@ impl Store {
     /// always kept.
     pub(crate) fn limit_history(&mut self) {
         while self.changes.bytes > self.max_history_bytes {
-            let Some(oldest) =
-                self.changes.list.get(self.changes.compacted_count).map(|change| change.revision)
-            else {
-                return;
-            };
-            if oldest >= self.revision {
+            let Some(oldest) = self.changes.list.get(self.changes.compacted_count) else { return };
+            if oldest.revision >= self.revision {
                 return;
             }
-            self.compact(oldest + 1);
+            self.compact(oldest.revision + 1);
         }
     }
 
@@ -117,7 +115,16 @@ impl Store {
     /// servers call this to free the rest. Returns false if nothing is left to free.
     pub fn free_memory(&mut self, limit: usize) -> bool {
         let floor = self.floor();
-        (0..limit).all(|_| self.remove_oldest_change(floor) || self.sweep_change(floor))
+        for _ in 0..limit {
+            if self.remove_oldest_change(floor) {
+                continue;
+            }
+            let has_swept = self.sweep_change(floor);
+            if !has_swept {
+                return false;
+            }
+        }
+        true
     }
 
     /// Returns the oldest revision that a client or a snapshot in progress can read.
@@ -128,6 +135,7 @@ impl Store {
     }
 
     /// Removes the oldest change if it precedes `floor`, and frees the version that it replaced.
+    /// Returns whether there was such a change.
     fn remove_oldest_change(&mut self, floor: Revision) -> bool {
         let changes = &mut self.changes;
         let Some(change) = changes.list.get(0).filter(|change| change.revision < floor) else {
@@ -142,7 +150,8 @@ impl Store {
         true
     }
 
-    /// Frees the version that the next change at `floor` replaced. The change can still be watched.
+    /// Sweeps the next change at `floor`: frees the version that it replaced, but keeps the change,
+    /// which can still be watched. Returns whether there was such a change.
     fn sweep_change(&mut self, floor: Revision) -> bool {
         let next = self.changes.list.get(self.changes.swept_count);
         let Some(change) = next.filter(|change| change.revision == floor) else { return false };
@@ -156,11 +165,20 @@ impl Store {
     pub(crate) fn finish_command(&mut self, added_bytes: u64) {
         let compacted = self.compacted;
         self.limit_history();
-        // With a full history, sweeping would look up every key twice.
-        let sweeps = self.compacted == compacted;
+        let is_history_full = self.compacted != compacted;
+
         let floor = self.floor();
         for _ in 0..CLEANUP_BATCH + added_bytes / BYTES_PER_CLEANUP_STEP {
-            if !(self.remove_oldest_change(floor) || sweeps && self.sweep_change(floor)) {
+            if self.remove_oldest_change(floor) {
+                continue;
+            }
+            // Do not sweep a full history. The next commands remove those changes anyway, so every
+            // key would be looked up twice.
+            if is_history_full {
+                break;
+            }
+            let has_swept = self.sweep_change(floor);
+            if !has_swept {
                 break;
             }
         }
@@ -218,7 +236,9 @@ pub struct EventScan {
     offset: usize,
     /// The number of changes left to scan.
     limit: usize,
+    /// The size of the keys and values found so far.
     bytes: usize,
+    /// The store's compacted revision when the scan started.
     compacted: Revision,
 }
 
@@ -234,17 +254,24 @@ impl EventScan {
         let first = store.changes.position_of(self.next) + self.offset;
         for (scanned_count, change) in store.changes.list.range(first..).enumerate() {
             if change.revision != self.next {
-                (self.next, self.offset) = (change.revision, 0);
+                self.next = change.revision;
+                self.offset = 0;
             }
-            let is_complete =
-                self.offset == 0 && (self.limit == 0 || self.bytes >= MAX_EVENT_BYTES);
-            if is_complete || scanned_count == budget {
-                return is_complete;
+
+            // A batch ends only between revisions, but a step may end anywhere.
+            if self.offset == 0 && (self.limit == 0 || self.bytes >= MAX_EVENT_BYTES) {
+                return true;
             }
-            (self.offset, self.limit) = (self.offset + 1, self.limit.saturating_sub(1));
+            if scanned_count == budget {
+                return false;
+            }
+
+            self.offset += 1;
+            self.limit = self.limit.saturating_sub(1);
             if !keys.contains(&change.key) {
                 continue;
             }
+
             // The state before the compacted revision is no longer available.
             let has_old = change.revision > self.compacted;
             let versions = store.keys.get(&change.key);
@@ -257,14 +284,17 @@ impl EventScan {
     }
 }
 
+/// Returns the event for a change. `has_old` says whether the state before it is available.
 fn event(change: &Change, versions: Versions<'_>, has_old: bool) -> Option<Event> {
     let Change { revision, order, ref key, .. } = *change;
     let new = versions.version_for_change(revision, order)?;
+
     // As in etcd, the previous pair is the one before the whole revision, and a new key has none.
-    let old = versions
-        .at(revision - 1)
-        .filter(|_| has_old && new.created != revision)
-        .and_then(|old| old.pair(key));
+    let old = if has_old && new.created != revision {
+        versions.at(revision - 1).and_then(|old| old.pair(key))
+    } else {
+        None
+    };
     Some(match new.pair(key) {
         Some(pair) => Event::Put(pair, old),
         None => Event::Delete(key.clone(), revision, old),

@@ -7,8 +7,8 @@ use crate::history::Change;
 use crate::record::{Version, VersionRef};
 use crate::store::LeaseState;
 use crate::{
-    Answer, Bytes, Command, CommandError, Delete, Done, Operation, Pair, Put, Read, ReadResult,
-    Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read,
+    ReadResult, Revision, Store,
 };
 
 /// The number of keys that a deletion looks up at a time.
@@ -19,7 +19,7 @@ enum PlannedOperation<'a> {
     Read(&'a Read),
     Put(&'a Put),
     Delete(&'a Delete),
-    Txn(bool, Vec<PlannedOperation<'a>>),
+    Txn { succeeded: bool, branch: Vec<PlannedOperation<'a>> },
 }
 
 impl PlannedOperation<'_> {
@@ -29,7 +29,7 @@ impl PlannedOperation<'_> {
         visit: &mut impl FnMut(&Self) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         match self {
-            PlannedOperation::Txn(_, branch) => {
+            PlannedOperation::Txn { branch, .. } => {
                 branch.iter().try_for_each(|step| step.try_for_each(visit))
             }
             step => visit(step),
@@ -101,8 +101,9 @@ impl Store {
         let mut pending = PendingRevision {
             revision: self.revision + 1,
             change_count: 0,
-            result_bytes: (max_result_bytes > 0).then_some(max_result_bytes),
+            result_bytes: if max_result_bytes == 0 { None } else { Some(max_result_bytes) },
         };
+
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
@@ -115,52 +116,73 @@ impl Store {
                 self.perform(&plan, &mut pending).done
             }
             Command::SetMetadata { name, from, to } => {
-                let succeeded = self.metadata.get(name) == from.as_ref();
-                match to {
-                    _ if !succeeded => None,
-                    Some(value) => self.metadata.insert(name.clone(), value.clone()),
-                    None => self.metadata.remove(name),
-                };
-                Done::Txn(succeeded, Vec::new())
+                self.set_metadata(name, from.as_ref(), to.as_ref())
             }
             Command::Auth(change) => {
                 self.auth.apply(change, &mut self.role_holders)?;
                 Done::Settled
             }
-            Command::Compact(revision) => {
-                if *revision <= self.compacted {
-                    return Err(CommandError::Compacted(self.compacted));
-                }
-                if *revision > self.revision {
-                    return Err(CommandError::Future(self.revision));
-                }
-                self.compact(*revision);
-                Done::Settled
+            Command::Compact(revision) => self.check_and_compact(*revision)?,
+            // Each of the two commands accepts only its own sign. ID 0 stands for "no lease".
+            Command::Grant { lease, seconds } if *lease > 0 => self.grant(*lease, *seconds)?,
+            Command::GrantNegative { lease, seconds } if *lease < 0 => {
+                self.grant(*lease, *seconds)?
             }
-            Command::Grant { lease, seconds } | Command::GrantNegative { lease, seconds } => {
-                // ID 0 stands for "no lease".
-                let is_valid =
-                    if matches!(command, Command::Grant { .. }) { *lease > 0 } else { *lease < 0 };
-                if !is_valid || self.leases.contains_key(lease) {
-                    return Err(CommandError::LeaseExists);
-                }
-                self.leases
-                    .insert(*lease, LeaseState { ttl_seconds: *seconds, ..LeaseState::default() });
-                Done::Settled
+            Command::Grant { .. } | Command::GrantNegative { .. } => {
+                return Err(CommandError::LeaseExists);
             }
-            Command::Revoke(lease) => {
-                let revoked_lease = self.leases.remove(lease).ok_or(CommandError::NoLease)?;
-                self.attached_count -= revoked_lease.keys.len();
-                for key in revoked_lease.keys {
-                    let old = self.delete_key(&key, &mut pending);
-                    assert_eq!(old.lease, *lease, "a lease lists a key of another lease");
-                }
-                Done::Settled
-            }
+            Command::Revoke(lease) => self.revoke(*lease, &mut pending)?,
         };
+
         self.revision = pending.current_revision();
         self.finish_command(self.total_bytes().saturating_sub(bytes_before));
         Ok(Answer { revision: self.revision, done })
+    }
+
+    /// Sets or removes a metadata value if it equals `from`.
+    fn set_metadata(&mut self, name: &str, from: Option<&Bytes>, to: Option<&Bytes>) -> Done {
+        let succeeded = self.metadata.get(name) == from;
+        if succeeded {
+            match to {
+                Some(value) => self.metadata.insert(name.to_owned(), value.clone()),
+                None => self.metadata.remove(name),
+            };
+        }
+        Done::Txn(succeeded, Vec::new())
+    }
+
+    fn check_and_compact(&mut self, revision: Revision) -> Result<Done, CommandError> {
+        if revision <= self.compacted {
+            return Err(CommandError::Compacted(self.compacted));
+        }
+        if revision > self.revision {
+            return Err(CommandError::Future(self.revision));
+        }
+        self.compact(revision);
+        Ok(Done::Settled)
+    }
+
+    fn grant(&mut self, lease: LeaseId, ttl_seconds: i64) -> Result<Done, CommandError> {
+        if self.leases.contains_key(&lease) {
+            return Err(CommandError::LeaseExists);
+        }
+        self.leases.insert(lease, LeaseState { ttl_seconds, ..LeaseState::default() });
+        Ok(Done::Settled)
+    }
+
+    /// Removes a lease and deletes its keys.
+    fn revoke(
+        &mut self,
+        lease: LeaseId,
+        pending: &mut PendingRevision,
+    ) -> Result<Done, CommandError> {
+        let revoked_lease = self.leases.remove(&lease).ok_or(CommandError::NoLease)?;
+        self.attached_count -= revoked_lease.keys.len();
+        for key in revoked_lease.keys {
+            let old = self.delete_key(&key, pending);
+            assert_eq!(old.lease, lease, "a lease lists a key of another lease");
+        }
+        Ok(Done::Settled)
     }
 
     /// Executes a read-only operation.
@@ -177,7 +199,7 @@ impl Store {
     fn evaluate(&self, plan: &PlannedOperation<'_>) -> Answer {
         let done = match plan {
             PlannedOperation::Read(read) => Done::Read(self.read_all(read)),
-            PlannedOperation::Txn(succeeded, branch) => {
+            PlannedOperation::Txn { succeeded, branch } => {
                 Done::Txn(*succeeded, branch.iter().map(|step| self.evaluate(step)).collect())
             }
             PlannedOperation::Put(_) | PlannedOperation::Delete(_) => {
@@ -197,10 +219,8 @@ impl Store {
             Operation::Txn(txn) => {
                 let succeeded = txn.compare.iter().all(|item| self.condition_holds(item));
                 let branch = if succeeded { &txn.success } else { &txn.failure };
-                PlannedOperation::Txn(
-                    succeeded,
-                    branch.iter().map(|item| self.plan(item)).collect(),
-                )
+                let branch = branch.iter().map(|item| self.plan(item)).collect();
+                PlannedOperation::Txn { succeeded, branch }
             }
         }
     }
@@ -234,7 +254,7 @@ impl Store {
             PlannedOperation::Read(read) => Done::Read(self.read_pending(read, pending)),
             PlannedOperation::Put(put) => Done::Put(self.put(put, pending)),
             PlannedOperation::Delete(delete) => self.delete(delete, pending),
-            PlannedOperation::Txn(succeeded, branch) => Done::Txn(
+            PlannedOperation::Txn { succeeded, branch } => Done::Txn(
                 *succeeded,
                 branch.iter().map(|step| self.perform(step, pending)).collect(),
             ),
@@ -263,8 +283,11 @@ impl Store {
             let batch: Vec<Bytes> = existing.map(|(key, _)| key.clone()).collect();
             for key in &batch {
                 let pair = self.delete_key(key, pending);
-                if delete.previous && pending.reserve(size_of::<Pair>()) {
-                    previous.push(pair);
+                if delete.previous {
+                    let has_memory = pending.reserve(size_of::<Pair>());
+                    if has_memory {
+                        previous.push(pair);
+                    }
                 }
             }
             count += batch.len() as u64;
@@ -278,7 +301,9 @@ impl Store {
     fn put(&mut self, put: &Put, pending: &mut PendingRevision) -> Option<Pair> {
         let mut previous = None;
         let change = self.add_version(&put.key, |old| {
-            previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
+            if put.previous {
+                previous = old.and_then(|old| old.pair(&put.key));
+            }
             let value = put.value.as_ref().or(old.and_then(|old| old.value));
             Version {
                 modified: pending.revision,
@@ -299,8 +324,14 @@ impl Store {
         let mut previous = None;
         let change = self.add_version(key, |old| {
             previous = old.and_then(|old| old.pair(key));
-            let (modified, order) = (pending.revision, pending.change_count);
-            Version { modified, order, value: None, created: 0, version: 0, lease: 0 }
+            Version {
+                modified: pending.revision,
+                order: pending.change_count,
+                value: None,
+                created: 0,
+                version: 0,
+                lease: 0,
+            }
         });
         pending.change_count += 1;
         self.changes.push(change);
@@ -321,13 +352,27 @@ impl Store {
         });
         let new_lease = if new.value.is_some() { new.lease } else { 0 };
         if old_lease != new_lease {
-            if let Some(lease) = self.leases.get_mut(&old_lease) {
-                self.attached_count -= usize::from(lease.keys.remove(&key));
-            }
-            if let Some(lease) = self.leases.get_mut(&new_lease).filter(|_| new_lease != 0) {
-                self.attached_count += usize::from(lease.keys.insert(key.clone()));
-            }
+            self.move_key(&key, old_lease, new_lease);
         }
         Change::new(key, &new)
+    }
+
+    /// Moves a key from one lease's list to another's. 0 stands for no lease. The old lease is
+    /// already gone if it is being revoked.
+    fn move_key(&mut self, key: &Bytes, from: LeaseId, to: LeaseId) {
+        if let Some(lease) = self.leases.get_mut(&from) {
+            let was_attached = lease.keys.remove(key);
+            if was_attached {
+                self.attached_count -= 1;
+            }
+        }
+        if to != 0
+            && let Some(lease) = self.leases.get_mut(&to)
+        {
+            let is_new = lease.keys.insert(key.clone());
+            if is_new {
+                self.attached_count += 1;
+            }
+        }
     }
 }

@@ -12,7 +12,10 @@ use std::ops::RangeFrom;
 pub const DEFAULT_HISTORY_BYTES: u64 = 128 << 20;
 /// The bytes charged for each change in addition to its key and value.
 const CHANGE_OVERHEAD: NonZeroU32 = NonZeroU32::new(64).expect("it is not zero");
+/// The number of changes in each chunk of a [`ChangeList`].
 pub(crate) const CHUNK_LEN: usize = 1024;
+/// How many of the latest changes are checked before a binary search.
+const RECENT_CHANGES: usize = 8;
 
 /// A change to a key.
 #[derive(Clone, Debug)]
@@ -130,8 +133,12 @@ impl Changes {
     /// Returns the position of the first change at or after this revision.
     pub(crate) fn position_of(&self, revision: Revision) -> usize {
         // Watchers usually ask for the last few changes.
-        let recent_position =
-            self.list.iter().rev().take(8).position(|change| change.revision < revision);
+        let recent_position = self
+            .list
+            .iter()
+            .rev()
+            .take(RECENT_CHANGES)
+            .position(|change| change.revision < revision);
         if let Some(newer_count) = recent_position {
             return self.list.len() - newer_count;
         }

@@ -20,8 +20,10 @@ pub(crate) fn tombstone_bytes(key: &Bytes) -> u64 {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
+    /// The keys that exist.
     pub(crate) live: KeyMap<Records>,
-    deleted: KeyMap<(Records, Deletion)>,
+    /// The deleted keys that still have a history.
+    deleted: KeyMap<DeletedKey>,
     /// The revision of the latest deletion.
     last_deletion: Revision,
     /// An estimate of the memory that the keys and versions take.
@@ -30,8 +32,18 @@ pub(crate) struct Index {
     pub(crate) version_count: usize,
 }
 
-fn deleted_versions((records, deletion): &(Records, Deletion)) -> Versions<'_> {
-    Versions { records, deletion: Some(*deletion) }
+/// The history of a key that has been deleted.
+#[derive(Clone, Debug)]
+struct DeletedKey {
+    /// The versions before the deletion.
+    records: Records,
+    deletion: Deletion,
+}
+
+impl DeletedKey {
+    fn versions(&self) -> Versions<'_> {
+        Versions { records: &self.records, deletion: Some(self.deletion) }
+    }
 }
 
 impl Index {
@@ -39,7 +51,7 @@ impl Index {
     pub(crate) fn get(&self, key: &Bytes) -> Option<Versions<'_>> {
         match self.live.get(key) {
             Some((_, records)) => Some(records.versions()),
-            None => self.deleted.get(key).map(|(_, entry)| deleted_versions(entry)),
+            None => self.deleted.get(key).map(|(_, deleted)| deleted.versions()),
         }
     }
 
@@ -51,12 +63,16 @@ impl Index {
         revision: Revision,
     ) -> impl Iterator<Item = (&Bytes, Versions<'_>)> + use<'_> {
         let mut live = entries(&self.live, Some(keys)).peekable();
-        let deleted_keys = (revision < self.last_deletion).then_some(keys);
+        // Leave out the deleted keys if all were already deleted at `revision`.
+        let deleted_keys = if revision < self.last_deletion { Some(keys) } else { None };
         let mut deleted = entries(&self.deleted, deleted_keys).peekable();
+
+        // Merge the two sorted sequences. No key is in both.
         std::iter::from_fn(move || {
-            let is_first = |(key, _): &&(Bytes, _)| live.peek().is_none_or(|next| *key < next.0);
-            match deleted.next_if(is_first) {
-                Some((key, entry)) => Some((key, deleted_versions(entry))),
+            let precedes_live =
+                |(key, _): &&(Bytes, _)| live.peek().is_none_or(|(live_key, _)| key < live_key);
+            match deleted.next_if(precedes_live) {
+                Some((key, deleted)) => Some((key, deleted.versions())),
                 None => live.next().map(|(key, records)| (key, records.versions())),
             }
         })
@@ -74,15 +90,20 @@ impl Index {
         let version = next(live.as_ref().map(|(_, records)| records.versions().last()));
         self.version_count += 1;
 
+        // A deletion moves the key to the deleted ones.
         if version.value.is_none() {
-            let (key, records) = self.live.remove(key).unwrap_or_else(|| self.take_missing(key));
+            let (key, records) = match self.live.remove(key) {
+                Some(entry) => entry,
+                None => self.take_missing(key),
+            };
             self.bytes += DELETION_BYTES;
             self.last_deletion = self.last_deletion.max(version.modified);
             let deletion = Deletion { revision: version.modified, order: version.order };
-            self.deleted.insert(key.clone(), (records, deletion));
+            self.deleted.insert(key.clone(), DeletedKey { records, deletion });
             return (key, version);
         }
 
+        // A put overwrites a live key, or else creates the key.
         let record = Record::new(&version);
         self.bytes += record.bytes();
         if let Some((key, records)) = live {
@@ -95,9 +116,10 @@ impl Index {
         (key, version)
     }
 
-    /// Removes and returns the history of a key that does not exist.
+    /// Removes and returns the history of a key that does not exist. If it was deleted, the
+    /// deletion becomes an ordinary record, because another version is about to follow it.
     fn take_missing(&mut self, key: &Bytes) -> (Bytes, Records) {
-        let Some((key, (mut records, deletion))) = self.deleted.remove(key) else {
+        let Some((key, DeletedKey { mut records, deletion })) = self.deleted.remove(key) else {
             self.bytes += KEY_SLOT_BYTES + key.heap_bytes();
             return (key.clone(), Records::None);
         };
@@ -111,8 +133,8 @@ impl Index {
     pub(crate) fn remove_obsolete(&mut self, key: &Bytes, floor: Revision, until: Revision) {
         let (records, deletion) = if let Some((_, records)) = self.live.get_mut(key) {
             (records, None)
-        } else if let Some((_, (records, deletion))) = self.deleted.get_mut(key) {
-            (records, Some(*deletion))
+        } else if let Some((_, deleted)) = self.deleted.get_mut(key) {
+            (&mut deleted.records, Some(deleted.deletion))
         } else {
             return;
         };
@@ -122,7 +144,8 @@ impl Index {
             freed_bytes += bytes;
             self.version_count -= 1;
         }
-        // All that can still be obsolete is the deletion.
+
+        // If the oldest version is still obsolete, it is the deletion, so forget the whole key.
         if deletion.is_some() && (Versions { records, deletion }).is_oldest_obsolete(floor, until) {
             self.deleted.remove(key);
             freed_bytes += tombstone_bytes(key);
@@ -132,13 +155,14 @@ impl Index {
     }
 }
 
+/// Returns the entries for these keys in order; none for `None`, which keeps the iterator's type.
 fn entries<'a, V>(
     map: &'a KeyMap<V>,
     keys: Option<&Keys>,
 ) -> impl Iterator<Item = &'a (Bytes, V)> + use<'a, V> {
     let (single_key, rest, end) = match keys {
         None => (None, None, None),
-        // A range searches the map twice.
+        // Look a single key up directly, because `iter_from` searches the map twice.
         Some(Keys::One(key)) => (map.get(key), None, None),
         Some(Keys::Range(first, end)) => (None, Some(map.iter_from(first)), Some(end.clone())),
         Some(Keys::From(first)) => (None, Some(map.iter_from(first)), None),

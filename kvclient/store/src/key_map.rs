@@ -7,7 +7,9 @@ use crate::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+/// The length at which a chunk is split in two.
 const MAX_CHUNK_LEN: usize = 64;
+/// The number of entries by which a chunk's capacity grows.
 const GROWTH_STEP: usize = 4;
 
 type Entry<V> = (Bytes, V);
@@ -44,10 +46,12 @@ impl<V> KeyMap<V> {
 
     /// Returns the entries at and after this key, in order.
     pub(crate) fn iter_from(&self, key: &Bytes) -> impl Iterator<Item = &Entry<V>> + use<'_, V> {
-        let first = self.chunks.range::<Bytes, _>(..=key).next_back();
-        let first = first.map_or(&[][..], |(_, chunk)| {
-            &chunk[search(chunk, key).unwrap_or_else(|index| index)..]
-        });
+        // Start within the chunk that would contain the key, and continue with the later chunks.
+        let mut first: &[Entry<V>] = &[];
+        if let Some((_, chunk)) = self.chunks.range::<Bytes, _>(..=key).next_back() {
+            let (Ok(index) | Err(index)) = search(chunk, key);
+            first = &chunk[index..];
+        }
         let later = self.chunks.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded));
         first.iter().chain(later.flat_map(|(_, chunk)| chunk))
     }
@@ -68,7 +72,8 @@ impl<V> KeyMap<V> {
         if chunk.len() == MAX_CHUNK_LEN {
             let upper = chunk.split_off(MAX_CHUNK_LEN / 2);
             shrink(chunk);
-            self.chunks.insert(upper[0].0.clone(), upper);
+            let (bound, _) = &upper[0];
+            self.chunks.insert(bound.clone(), upper);
         }
     }
 

@@ -113,14 +113,45 @@ impl Store {
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
     pub(crate) result: ReadResult,
-    /// The pairs of a sorted read, by rank and then in key order.
+    /// The pairs of a sorted read, by rank and then by their position in key order.
     pub(crate) sorted: BTreeMap<(Rank, u64), Pair>,
 }
 
+/// A pair's place in the order of a sorted read.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    Ascending((i64, Bytes)),
-    Descending(Reverse<(i64, Bytes)>),
+    Ascending(SortValue),
+    Descending(Reverse<SortValue>),
+}
+
+/// The field by which a read is sorted. All pairs of a read use the same variant.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SortValue {
+    Number(i64),
+    Bytes(Bytes),
+}
+
+impl SortValue {
+    fn of(field: Field, key: &Bytes, version: VersionRef<'_>) -> SortValue {
+        match field {
+            Field::Key => SortValue::Bytes(key.clone()),
+            Field::Version => SortValue::Number(version.version),
+            Field::Created => SortValue::Number(version.created),
+            Field::Modified => SortValue::Number(version.modified),
+            Field::Value => SortValue::Bytes(version.value.cloned().unwrap_or_default()),
+        }
+    }
+}
+
+/// Whether a revision is within the optional minimum and maximum of a read.
+fn is_in_bounds((min, max): (Option<Revision>, Option<Revision>), revision: Revision) -> bool {
+    min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
+}
+
+/// Returns a pair as the read returns it.
+fn pair_for(read: &Read, key: &Bytes, version: VersionRef<'_>) -> Pair {
+    let pair = version.pair(key).unwrap_or_default();
+    if read.without_values { Pair { value: Bytes::default(), ..pair } } else { pair }
 }
 
 impl Collector {
@@ -132,10 +163,9 @@ impl Collector {
     /// Adds the next existing key in the read's range.
     pub(crate) fn add(&mut self, read: &Read, key: &Bytes, version: VersionRef<'_>) {
         let Collector { result, sorted } = self;
+
+        // The count includes the keys that are filtered out.
         result.count += 1;
-        let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>), revision| {
-            min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
-        };
         if read.only_count
             || !is_in_bounds(read.modified, version.modified)
             || !is_in_bounds(read.created, version.created)
@@ -143,24 +173,20 @@ impl Collector {
             return;
         }
 
+        // In key order, the pairs after the limit are simply left out.
         result.more = read.limit == Some((result.pairs.len() + sorted.len()) as u64);
-        let pair = || {
-            let pair = version.pair(key).unwrap_or_default();
-            if read.without_values { Pair { value: Bytes::default(), ..pair } } else { pair }
-        };
         let Some((field, is_descending)) = read.order else {
-            return result.pairs.extend((!result.more).then(pair));
+            if !result.more {
+                result.pairs.push(pair_for(read, key, version));
+            }
+            return;
         };
-        let rank = match field {
-            Field::Key => (0, key.clone()),
-            Field::Version => (version.version, Bytes::default()),
-            Field::Created => (version.created, Bytes::default()),
-            Field::Modified => (version.modified, Bytes::default()),
-            Field::Value => (0, version.value.cloned().unwrap_or_default()),
-        };
+
+        // In any other order, the new pair may displace the last one.
+        let value = SortValue::of(field, key, version);
         let rank =
-            if is_descending { Rank::Descending(Reverse(rank)) } else { Rank::Ascending(rank) };
-        sorted.insert((rank, result.count), pair());
+            if is_descending { Rank::Descending(Reverse(value)) } else { Rank::Ascending(value) };
+        sorted.insert((rank, result.count), pair_for(read, key, version));
         if result.more {
             sorted.pop_last();
         }
@@ -170,12 +196,15 @@ impl Collector {
     /// many it moved.
     pub(crate) fn move_sorted(&mut self, limit: usize) -> usize {
         let count = limit.min(self.sorted.len());
-        let pairs = (0..count).filter_map(|_| self.sorted.pop_first());
-        self.result.pairs.extend(pairs.map(|(_, pair)| pair));
+        for _ in 0..count {
+            let (_, pair) = self.sorted.pop_first().expect("the count is at most the length");
+            self.result.pairs.push(pair);
+        }
         count
     }
 }
 
+/// Whether the current version of a key meets a condition.
 pub(crate) fn satisfies(compare: &Compare, current: VersionRef<'_>) -> bool {
     let ordering = match (&compare.to, current.value) {
         (Operand::Version(version), _) => current.version.cmp(version),

@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 
 /// The bytes charged for a record's place in the list of its key's versions.
 const SLOT_BYTES: u64 = 32;
+/// The most bytes that a 64-bit number takes in a header.
+const MAX_VARINT_BYTES: usize = 10;
+/// The count of numbers in a header.
+const HEADER_NUMBERS: usize = 5;
 
 /// The state of a key between two changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +72,11 @@ impl VersionRef<'_> {
     }
 }
 
-/// An encoded version.
+/// An encoded version: the value, with a header of five numbers.
+///
+/// The numbers are `modified`, `order` together with a bit that says whether there is a value,
+/// `modified - created`, `version` and `lease`. Each is a varint: seven bits per byte, lowest
+/// first, with the top bit set in every byte but the last.
 #[derive(Clone, Debug)]
 pub(crate) struct Record(Bytes);
 
@@ -76,16 +84,12 @@ impl Record {
     pub(crate) fn new(version: &Version) -> Record {
         let Version { modified, order, ref value, created, version, lease } = *version;
         let order_and_kind = i64::from(order) << 1 | i64::from(value.is_some());
-        let mut header = [0; 5 * 10];
+        let age = modified.wrapping_sub(created);
+
+        let mut header = [0; HEADER_NUMBERS * MAX_VARINT_BYTES];
         let mut length = 0;
-        for number in [modified, order_and_kind, modified.wrapping_sub(created), version, lease] {
-            let mut rest = number as u64;
-            while rest >= 0x80 {
-                header[length] = rest as u8 | 0x80;
-                (length, rest) = (length + 1, rest >> 7);
-            }
-            header[length] = rest as u8;
-            length += 1;
+        for number in [modified, order_and_kind, age, version, lease] {
+            write_varint(&mut header, &mut length, number);
         }
         Record(Bytes::with_header(&header[..length], value.as_deref().unwrap_or_default()))
     }
@@ -94,30 +98,54 @@ impl Record {
     pub(crate) fn decode(&self) -> VersionRef<'_> {
         let header = self.0.header();
         let mut position = 0;
-        let mut next = || {
-            let (mut number, mut shift) = (0, 0);
-            loop {
-                let byte = header[position];
-                number |= i64::from(byte & 0x7f) << shift;
-                (position, shift) = (position + 1, shift + 7);
-                if byte < 0x80 {
-                    return number;
-                }
-            }
-        };
-        let (modified, order_and_kind) = (next(), next());
+        let modified = read_varint(header, &mut position);
+        let order_and_kind = read_varint(header, &mut position);
+        let age = read_varint(header, &mut position);
+        let version = read_varint(header, &mut position);
+        let lease = read_varint(header, &mut position);
+
+        let has_value = order_and_kind & 1 == 1;
         VersionRef {
             modified,
             order: (order_and_kind >> 1) as u32,
-            value: (order_and_kind & 1 == 1).then_some(&self.0),
-            created: modified.wrapping_sub(next()),
-            version: next(),
-            lease: next(),
+            value: if has_value { Some(&self.0) } else { None },
+            created: modified.wrapping_sub(age),
+            version,
+            lease,
         }
     }
 
     /// Returns an estimate of the memory that it takes.
     pub(crate) fn bytes(&self) -> u64 {
         SLOT_BYTES + self.0.heap_bytes()
+    }
+}
+
+/// Writes a number at `position`, and advances the position past it.
+#[inline]
+fn write_varint(header: &mut [u8], position: &mut usize, number: i64) {
+    let mut rest = number as u64;
+    while rest >= 0x80 {
+        header[*position] = rest as u8 | 0x80;
+        *position += 1;
+        rest >>= 7;
+    }
+    header[*position] = rest as u8;
+    *position += 1;
+}
+
+/// Reads the number at `position`, and advances the position past it.
+#[inline]
+fn read_varint(header: &[u8], position: &mut usize) -> i64 {
+    let mut number = 0;
+    let mut shift = 0;
+    loop {
+        let byte = header[*position];
+        *position += 1;
+        number |= i64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return number;
+        }
+        shift += 7;
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::read::{Collector, satisfies};
 use crate::record::VersionRef;
-use crate::{Answer, Bytes, CommandError, Done, Keys, Operation, Pair, Revision, Store};
+use crate::{Answer, Bytes, CommandError, Compare, Done, Keys, Operation, Pair, Revision, Store};
 use std::mem::take;
 use std::sync::{Arc, Weak};
 
@@ -17,13 +17,18 @@ impl Store {
     /// Keeps the available history in memory until the result is dropped.
     pub fn hold(&mut self) -> Hold {
         self.readers.retain(|reader| reader.strong_count() > 0);
-        // Every command checks the list, so readers share an entry if they can.
-        let last = self.readers.last().and_then(Weak::upgrade);
-        Hold(last.filter(|floor| **floor == self.compacted).unwrap_or_else(|| {
-            let floor = Arc::new(self.compacted);
-            self.readers.push(Arc::downgrade(&floor));
-            floor
-        }))
+
+        // Share the last reader's entry if it has the same revision, because every command checks
+        // the whole list.
+        if let Some(floor) = self.readers.last().and_then(Weak::upgrade)
+            && *floor == self.compacted
+        {
+            return Hold(floor);
+        }
+
+        let floor = Arc::new(self.compacted);
+        self.readers.push(Arc::downgrade(&floor));
+        Hold(floor)
     }
 
     /// Whether `hold` belongs to this store, and not to one that this store has replaced.
@@ -53,6 +58,7 @@ impl Store {
                 return false;
             }
         }
+        // All keys have been visited, so leave an empty range.
         *keys = Keys::Range(Bytes::default(), Bytes::default());
         true
     }
@@ -64,15 +70,32 @@ impl Store {
 pub struct Scan {
     /// An empty store with the revisions that were available at the start.
     start: Store,
-    /// What remains to be done, in reverse order. `None` ends a transaction.
-    pending: Vec<Option<Operation>>,
-    /// The outcome and the answers of each transaction that has not ended, innermost last.
-    transactions: Vec<(bool, Vec<Answer>)>,
+    /// What remains to be done, in reverse order.
+    pending: Vec<Task>,
+    /// The transactions whose branches are being executed, innermost last.
+    transactions: Vec<OpenTransaction>,
+    /// The result of the current read so far.
     collector: Collector,
     /// Whether the current condition holds so far; `None` until it has met a key.
     holds: Option<bool>,
     /// The number of pairs that earlier reads have returned.
     pair_count: usize,
+}
+
+#[derive(Debug)]
+enum Task {
+    /// Executes an operation. Its keys and conditions shrink as they are processed.
+    Run(Operation),
+    /// Completes the innermost open transaction.
+    EndTransaction,
+}
+
+/// A transaction whose conditions have been checked.
+#[derive(Debug)]
+struct OpenTransaction {
+    succeeded: bool,
+    /// The answers of the operations that its branch has completed.
+    answers: Vec<Answer>,
 }
 
 impl Scan {
@@ -86,7 +109,7 @@ impl Scan {
         };
         Scan {
             start,
-            pending: vec![Some(operation)],
+            pending: vec![Task::Run(operation)],
             transactions: Vec::new(),
             collector: Collector::default(),
             holds: None,
@@ -119,10 +142,14 @@ impl Scan {
     ) -> Result<Option<Answer>, CommandError> {
         while budget > 0 {
             let Some(done) = self.advance(store, &mut budget)? else { continue };
+
+            // The task is complete. Its answer belongs to the enclosing transaction, if any.
             self.pending.pop();
             let answer = Answer { revision: self.start.revision, done };
-            let Some((_, answers)) = self.transactions.last_mut() else { return Ok(Some(answer)) };
-            answers.push(answer);
+            match self.transactions.last_mut() {
+                Some(transaction) => transaction.answers.push(answer),
+                None => return Ok(Some(answer)),
+            }
         }
         Ok(None)
     }
@@ -131,7 +158,8 @@ impl Scan {
     fn advance(&mut self, store: &Store, budget: &mut usize) -> Result<Option<Done>, CommandError> {
         let Scan { start, pending, transactions, collector, holds, pair_count } = self;
         match pending.last_mut().expect("the operation has not been answered") {
-            Some(Operation::Read(read)) => {
+            Task::Run(Operation::Read(read)) => {
+                // Collect the next keys, and remember where to resume.
                 start.check_revision(read)?;
                 let revision = read.revision.unwrap_or(start.revision);
                 let mut keys = read.keys.clone();
@@ -140,43 +168,73 @@ impl Scan {
                 });
                 read.keys = keys;
 
+                // With the budget that is left, move the pairs of a sorted read to the result.
                 *budget -= collector.move_sorted(*budget);
                 if is_done && collector.sorted.is_empty() {
                     *pair_count += collector.result.pairs.len();
                     return Ok(Some(Done::Read(take(collector).result)));
                 }
             }
-            Some(Operation::Txn(txn)) => {
+            Task::Run(Operation::Txn(txn)) => {
                 // Check one condition per call, and remove it if it holds.
                 if let Some(compare) = txn.compare.last_mut() {
-                    let mut keys = compare.keys.clone();
-                    let is_done = store.visit(&mut keys, start.revision, budget, |_, version| {
-                        *holds = Some(*holds != Some(false) && satisfies(compare, version));
-                    });
-                    compare.keys = keys;
-                    if !is_done && *holds != Some(false) {
-                        return Ok(None);
-                    }
-                    // A condition that has met no key is compared with a missing key.
-                    if holds.take().unwrap_or_else(|| satisfies(compare, VersionRef::default())) {
-                        txn.compare.pop();
-                        return Ok(None);
+                    match check_condition(store, start.revision, compare, holds, budget) {
+                        ConditionState::Undecided => return Ok(None),
+                        ConditionState::Holds => {
+                            txn.compare.pop();
+                            return Ok(None);
+                        }
+                        ConditionState::Fails => {}
                     }
                 }
 
                 // All conditions hold, or one has failed: replace the transaction with a branch.
                 let succeeded = txn.compare.is_empty();
-                let branch = take(if succeeded { &mut txn.success } else { &mut txn.failure });
-                transactions.push((succeeded, Vec::new()));
+                let branch =
+                    if succeeded { take(&mut txn.success) } else { take(&mut txn.failure) };
+                transactions.push(OpenTransaction { succeeded, answers: Vec::new() });
                 pending.pop();
-                pending.push(None);
-                pending.extend(branch.into_iter().rev().map(Some));
+                pending.push(Task::EndTransaction);
+                pending.extend(branch.into_iter().rev().map(Task::Run));
             }
-            Some(_) => panic!("operations that write must be executed as commands"),
-            None => {
-                return Ok(transactions.pop().map(|(holds, answers)| Done::Txn(holds, answers)));
+            Task::Run(_) => panic!("operations that write must be executed as commands"),
+            Task::EndTransaction => {
+                let ended = transactions.pop();
+                return Ok(ended.map(|ended| Done::Txn(ended.succeeded, ended.answers)));
             }
         }
         Ok(None)
     }
+}
+
+enum ConditionState {
+    Holds,
+    Fails,
+    /// It holds for the keys so far, but the budget is used up.
+    Undecided,
+}
+
+/// Checks a condition against its next keys, and removes them from it. `holds` carries the result
+/// for the earlier keys, and is reset once the condition is decided.
+fn check_condition(
+    store: &Store,
+    revision: Revision,
+    compare: &mut Compare,
+    holds: &mut Option<bool>,
+    budget: &mut usize,
+) -> ConditionState {
+    let mut keys = compare.keys.clone();
+    let is_done = store.visit(&mut keys, revision, budget, |_, version| {
+        if *holds != Some(false) {
+            *holds = Some(satisfies(compare, version));
+        }
+    });
+    compare.keys = keys;
+    if !is_done && *holds != Some(false) {
+        return ConditionState::Undecided;
+    }
+
+    // A condition that has met no key is compared with a missing key.
+    let result = holds.take().unwrap_or_else(|| satisfies(compare, VersionRef::default()));
+    if result { ConditionState::Holds } else { ConditionState::Fails }
 }

@@ -58,9 +58,13 @@ pub struct Snapshot {
     collected: Vec<Version>,
     /// The number of live keys that the scan has yet to find.
     missing_count: i64,
-    /// The keys collected for the next part, and their size in bytes.
-    part: (Vec<KeyHistory>, usize),
+    /// The keys collected for the next part.
+    part: Vec<KeyHistory>,
+    /// The size of `part` and `collected` in bytes.
+    part_bytes: usize,
+    /// The oldest revision that the snapshot needs. The store keeps it while this exists.
     floor: Arc<Revision>,
+    /// See [`Snapshot::omit_long_histories`].
     omits_long_histories: bool,
 }
 
@@ -100,7 +104,8 @@ impl Store {
             next_key: Some(Bytes::default()),
             collected: Vec::new(),
             missing_count: self.count() as i64,
-            part: Default::default(),
+            part: Vec::new(),
+            part_bytes: 0,
             floor,
             omits_long_histories: false,
         }
@@ -118,7 +123,10 @@ impl Snapshot {
     /// Returns a few thousand versions of a key, after its first `skip`; none at the end. Returns
     /// `None` if the store has been replaced.
     pub fn versions(&self, store: &Store, key: &Bytes, skip: usize) -> Option<Vec<Version>> {
-        let versions = store.keys.get(key).filter(|_| self.belongs_to(store))?;
+        if !self.belongs_to(store) {
+            return None;
+        }
+        let versions = store.keys.get(key)?;
         let visible = versions.visible_versions(self.head.compacted, self.head.revision, skip);
         Some(visible.take(LONG_HISTORY).map(VersionRef::to_version).collect())
     }
@@ -136,26 +144,33 @@ impl Snapshot {
         let Head { compacted, revision, .. } = self.head;
         let mut steps_left = MAX_STEPS;
         let Some(first) = self.next_key.take() else { return Next::End };
+
         for (key, versions) in store.keys.range(&Keys::From(first), Revision::MIN) {
-            let (keys, bytes) = &mut self.part;
-            let collected = &mut self.collected;
-            let visible = versions.visible_versions(compacted, revision, collected.len());
+            let visible = versions.visible_versions(compacted, revision, self.collected.len());
             let is_omitted = self.omits_long_histories && visible.len() > LONG_HISTORY;
-            if (*bytes >= max_bytes && collected.is_empty()) || (is_omitted && !keys.is_empty()) {
+
+            // End the part before this key if it is full, or if the key needs a part of its own.
+            let is_full = self.part_bytes >= max_bytes && self.collected.is_empty();
+            if is_full || (is_omitted && !self.part.is_empty()) {
                 self.next_key = Some(key.clone());
-                return Next::Part(std::mem::take(&mut self.part).0);
+                return Next::Part(self.take_part());
             }
+
+            // Return a key with a long history without its versions.
             if is_omitted {
-                let exists = versions.at(revision).is_some_and(|last| last.value.is_some());
-                self.missing_count -= i64::from(exists);
+                if versions.at(revision).is_some_and(|last| last.value.is_some()) {
+                    self.missing_count -= 1;
+                }
                 self.next_key = Some(Keys::all().after(key).first().clone());
                 return Next::Part(vec![KeyHistory { key: key.clone(), versions: Vec::new() }]);
             }
 
-            collected.reserve_exact(visible.len());
+            // Collect the key's versions. If the steps run out, the next call resumes at this key.
+            self.collected.reserve_exact(visible.len());
             for version in visible.take(steps_left) {
-                *bytes += size_of::<Version>() + version.value.map_or(0, |value| value.len());
-                collected.push(version.to_version());
+                self.part_bytes +=
+                    size_of::<Version>() + version.value.map_or(0, |value| value.len());
+                self.collected.push(version.to_version());
                 steps_left -= 1;
             }
             if steps_left == 0 {
@@ -163,16 +178,29 @@ impl Snapshot {
                 return Next::Pending;
             }
             steps_left -= 1;
-
-            if let Some(last) = collected.last() {
-                self.missing_count -= i64::from(last.value.is_some());
-                *bytes += key.len();
-                keys.push(KeyHistory { key: key.clone(), versions: std::mem::take(collected) });
-            }
+            self.finish_key(key);
         }
+
         assert_eq!(self.missing_count, 0, "the snapshot does not have the store's keys");
-        let (last, _) = std::mem::take(&mut self.part);
+        let last = self.take_part();
         if last.is_empty() { Next::End } else { Next::Part(last) }
+    }
+
+    /// Adds a key with its collected versions to the part, unless it has none.
+    fn finish_key(&mut self, key: &Bytes) {
+        let Some(last) = self.collected.last() else { return };
+        if last.value.is_some() {
+            self.missing_count -= 1;
+        }
+        self.part_bytes += key.len();
+        let versions = std::mem::take(&mut self.collected);
+        self.part.push(KeyHistory { key: key.clone(), versions });
+    }
+
+    /// Returns the keys collected so far, and starts a new part.
+    fn take_part(&mut self) -> Vec<KeyHistory> {
+        self.part_bytes = 0;
+        std::mem::take(&mut self.part)
     }
 }
 
@@ -192,10 +220,12 @@ impl StoreBuilder {
     /// [`Store::with_history`].
     pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
         let mut store = Store::with_history(max_history_bytes);
-        (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);
-        let to_lease =
-            |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
-        store.leases = head.leases.into_iter().map(to_lease).collect();
+        store.revision = head.revision;
+        store.compacted = head.compacted;
+        store.gaps = head.gaps;
+        for (id, ttl_seconds) in head.leases {
+            store.leases.insert(id, LeaseState { ttl_seconds, ..LeaseState::default() });
+        }
         StoreBuilder { store, changes: BTreeMap::new(), overflow: BTreeMap::new() }
     }
 
@@ -246,9 +276,13 @@ impl StoreBuilder {
         self.store
     }
 
+    /// Appends the overflow of all revisions before this one to the history.
     fn push_overflow_before(&mut self, revision: Revision) {
-        while let Some(group) = self.overflow.first_entry().filter(|group| group.key().0 < revision)
-        {
+        while let Some(group) = self.overflow.first_entry() {
+            let (group_revision, _) = *group.key();
+            if group_revision >= revision {
+                return;
+            }
             for change in sorted(group.remove()) {
                 self.push(change);
             }

@@ -131,7 +131,8 @@ impl Store {
 
     /// Returns the current value of a key.
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
-        self.keys.live.get(&key.into())?.1.versions().last().value
+        let (_, records) = self.keys.live.get(&key.into())?;
+        records.versions().last().value
     }
 
     /// Returns a value that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
@@ -159,10 +160,13 @@ impl Store {
     /// Returns how many [command kinds](crate::Command::KINDS) every server is known to support,
     /// because the cluster has executed such a command.
     pub fn proven_kinds(&self) -> u32 {
-        match () {
-            () if self.auth.is_used() => 8,
-            () if !self.metadata.is_empty() => 7,
-            () => crate::Command::KINDS_IN_FIRST_VERSION,
+        // The numbers are those that `Command::needs` gives for `Auth` and `SetMetadata`.
+        if self.auth.is_used() {
+            8
+        } else if !self.metadata.is_empty() {
+            7
+        } else {
+            crate::Command::KINDS_IN_FIRST_VERSION
         }
     }
 

@@ -130,9 +130,12 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
 /// then its own puts.
 fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
-    sorted.sort_by_key(|operation| {
-        (matches!(operation, Operation::Put(_)), matches!(operation, Operation::Txn(_)))
+    sorted.sort_by_key(|operation| match operation {
+        Operation::Read(_) | Operation::Delete(_) => 0,
+        Operation::Txn(_) => 1,
+        Operation::Put(_) => 2,
     });
+
     let mut total = Changes::default();
     for operation in sorted {
         let mut next = Changes::default();

@@ -111,8 +111,10 @@ impl<'a> Versions<'a> {
 
     /// Returns the number of versions up to and including this revision.
     fn count_up_to(self, revision: Revision) -> usize {
+        if self.last().modified <= revision {
+            return self.len();
+        }
         match self.records {
-            _ if self.last().modified <= revision => self.len(),
             Records::None => 0,
             Records::One(record) => usize::from(record.decode().modified <= revision),
             Records::Many(records) => {
@@ -124,8 +126,13 @@ impl<'a> Versions<'a> {
     /// Returns the version of the key at this revision.
     #[inline]
     pub(crate) fn at(self, revision: Revision) -> Option<VersionRef<'a>> {
-        let last = Some(self.last()).filter(|last| last.modified <= revision);
-        last.or_else(|| Some(self.get(self.count_up_to(revision).checked_sub(1)?)))
+        // Most reads want the latest version, which needs no search.
+        let last = self.last();
+        if last.modified <= revision {
+            return Some(last);
+        }
+        let index = self.count_up_to(revision).checked_sub(1)?;
+        Some(self.get(index))
     }
 
     /// Returns the version that one change created.
@@ -154,10 +161,17 @@ impl<'a> Versions<'a> {
     /// `floor` itself can still be watched, but without the previous value.
     fn count_obsolete(self, floor: Revision) -> usize {
         let count = self.count_up_to(floor);
-        match count.checked_sub(1) {
-            Some(last) if self.get(last).modified == floor => self.count_up_to(floor - 1),
-            Some(last) if self.get(last).value.is_some() => last,
-            _ => count,
+        let Some(index) = count.checked_sub(1) else { return 0 };
+        let at_floor = self.get(index);
+        if at_floor.modified == floor {
+            // The key changed at `floor`, so only the versions before that revision are obsolete.
+            self.count_up_to(floor - 1)
+        } else if at_floor.value.is_some() {
+            // The key exists at `floor`, so this version can still be read.
+            index
+        } else {
+            // The key was deleted before `floor`.
+            count
         }
     }
 
@@ -165,8 +179,10 @@ impl<'a> Versions<'a> {
     /// Unlike `count_obsolete`, this does not search a long history.
     pub(crate) fn is_oldest_obsolete(self, floor: Revision, until: Revision) -> bool {
         let first = self.get(0);
-        first.modified < floor
-            && first.modified <= until
-            && (first.value.is_none() || self.len() > 1 && self.get(1).modified <= floor)
+        if first.modified >= floor || first.modified > until {
+            return false;
+        }
+        // A deletion before `floor` is never visible. A value is visible until it is replaced.
+        first.value.is_none() || (self.len() > 1 && self.get(1).modified <= floor)
     }
 }

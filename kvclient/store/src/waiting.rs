@@ -16,6 +16,16 @@ enum End {
     Unbounded,
 }
 
+impl End {
+    /// Whether a range with this end extends past `key`.
+    fn is_after(&self, key: &Bytes) -> bool {
+        match self {
+            End::Before(end) => key < end,
+            End::Unbounded => true,
+        }
+    }
+}
+
 type Tree<T> = Option<Box<Node<T>>>;
 
 /// Nodes are sorted by `first`, and none has a higher priority than its parent.
@@ -32,6 +42,7 @@ struct Node<T> {
 }
 
 impl<T> Node<T> {
+    /// Recomputes `max_end` after a child has changed, and returns the node as a tree.
     fn updated(mut self: Box<Self>) -> Tree<T> {
         let ends = self.left.iter().chain(&self.right).map(|child| &child.max_end);
         self.max_end = ends.fold(&self.end, Ord::max).clone();
@@ -42,13 +53,14 @@ impl<T> Node<T> {
 /// Splits a tree into the nodes that start at or before `key`, and the others.
 fn split<T>(tree: Tree<T>, key: &Bytes) -> (Tree<T>, Tree<T>) {
     let Some(mut node) = tree else { return (None, None) };
-    let other;
     if node.first <= *key {
-        (node.right, other) = split(node.right.take(), key);
-        (node.updated(), other)
+        let (before, after) = split(node.right.take(), key);
+        node.right = before;
+        (node.updated(), after)
     } else {
-        (other, node.left) = split(node.left.take(), key);
-        (other, node.updated())
+        let (before, after) = split(node.left.take(), key);
+        node.left = after;
+        (before, node.updated())
     }
 }
 
@@ -67,24 +79,32 @@ fn join<T>(left: Tree<T>, right: Tree<T>) -> Tree<T> {
     }
 }
 
-/// Removes the selected waiters, of those for `key` if it is given. Returns how many it removed.
+/// Removes the waiters for which `is_selected` returns true, and passes them to `removed`. With a
+/// key, considers only the waiters whose range contains it. Returns how many it removed.
 fn remove<T>(
     tree: &mut Tree<T>,
     key: Option<&Bytes>,
     is_selected: &impl Fn(&T) -> bool,
     removed: &mut impl FnMut(T),
 ) -> usize {
-    let reaches = |end: &End| !matches!((end, key), (End::Before(end), Some(key)) if end <= key);
-    let Some(node) = tree.as_mut().filter(|node| reaches(&node.max_end)) else { return 0 };
+    // Skip a subtree whose ranges all end before the key.
+    let Some(node) = tree else { return 0 };
+    if key.is_some_and(|key| !node.max_end.is_after(key)) {
+        return 0;
+    }
     let mut count = remove(&mut node.left, key, is_selected, removed);
+
+    // Skip this node and its right subtree if they start after the key.
     if key.is_none_or(|key| node.first <= *key) {
         count += remove(&mut node.right, key, is_selected, removed);
-        if let Some(node) = tree.take_if(|node| reaches(&node.end) && is_selected(&node.waiter)) {
+        if key.is_none_or(|key| node.end.is_after(key)) && is_selected(&node.waiter) {
+            let node = tree.take().expect("the tree is not empty");
             *tree = join(node.left, node.right);
             removed(node.waiter);
             return count + 1;
         }
     }
+
     if count > 0 {
         *tree = tree.take().and_then(Node::updated);
     }
@@ -134,8 +154,11 @@ impl<T> Waiters<T> {
             Keys::Range(_, end) => End::Before(end.clone()),
             Keys::From(_) => End::Unbounded,
         };
-        let (first, max_end) = (keys.first().clone(), end.clone());
+        let first = keys.first().clone();
+        let max_end = end.clone();
+        // A hash of a counter is random enough to balance the tree, and is deterministic.
         let priority = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.added);
+
         let (before, after) = split(self.tree.take(), &first);
         let node = Node { first, end, max_end, priority, waiter, left: None, right: None };
         self.tree = join(join(before, Some(Box::new(node))), after);
