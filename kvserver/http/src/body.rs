@@ -19,11 +19,15 @@ const SMALL_BODY_BYTES: usize = 64 << 10;
 pub(crate) const LARGE_BODIES_BYTES: usize = 48 << 20;
 
 /// A body, and its share of [`LARGE_BODIES_BYTES`].
-struct Buffer(Vec<u8>, Option<OwnedSemaphorePermit>);
+struct Buffer {
+    bytes: Vec<u8>,
+    /// `None` while the body is small.
+    permit: Option<OwnedSemaphorePermit>,
+}
 
 impl AsRef<[u8]> for Buffer {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        &self.bytes
     }
 }
 
@@ -52,27 +56,34 @@ pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Resul
     if limit > MAX_BODY_BYTES as u64 {
         return Err(too_large_error());
     }
-    let read = async {
-        let mut buffer = Buffer(Vec::new(), None);
-        let mut chunks = body.into_data_stream();
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|_| {
-                ApiError::bad_request("the request body is incomplete. Send the request again")
-            })?;
-            let length = buffer.0.len() + chunk.len();
-            if length > MAX_BODY_BYTES {
-                return Err(too_large_error());
-            }
-            // Reserved all at once, so that two bodies never wait for each other.
-            if length > SMALL_BODY_BYTES && buffer.1.is_none() {
-                buffer.1 = app.large_bodies.clone().acquire_many_owned(limit as u32).await.ok();
-                buffer.0.reserve_exact(limit as usize - buffer.0.len());
-            }
-            buffer.0.extend_from_slice(&chunk);
-        }
-        Ok(Bytes::from_owner(buffer))
-    };
+
     let timed_out = "timed out while reading the request body. Send the request again";
-    let result = tokio::time::timeout(app.limits.body, read).await;
-    result.map_err(|_| ApiError::new(StatusCode::REQUEST_TIMEOUT, timed_out))?
+    match tokio::time::timeout(app.limits.body, read_chunks(app, body, limit as usize)).await {
+        Ok(result) => result,
+        Err(_) => Err(ApiError::new(StatusCode::REQUEST_TIMEOUT, timed_out)),
+    }
+}
+
+/// Reads a body into memory. `limit` is its declared length, or else the maximum.
+async fn read_chunks(app: &App, body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    let mut buffer = Buffer { bytes: Vec::new(), permit: None };
+    let mut chunks = body.into_data_stream();
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(|_| {
+            ApiError::bad_request("the request body is incomplete. Send the request again")
+        })?;
+        let length = buffer.bytes.len() + chunk.len();
+        if length > MAX_BODY_BYTES {
+            return Err(too_large_error());
+        }
+
+        // When the body becomes large, reserve memory for all of it at once, so that two bodies
+        // never wait for each other.
+        if length > SMALL_BODY_BYTES && buffer.permit.is_none() {
+            buffer.permit = app.large_bodies.clone().acquire_many_owned(limit as u32).await.ok();
+            buffer.bytes.reserve_exact(limit - buffer.bytes.len());
+        }
+        buffer.bytes.extend_from_slice(&chunk);
+    }
+    Ok(Bytes::from_owner(buffer))
 }

@@ -64,21 +64,31 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// What a connection was doing when it was examined. Ordered by eviction priority: the least active
+/// first, and among those the oldest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Usage {
+    activity: Activity,
+    since: Instant,
+}
+
 impl Connection {
     fn set_activity(&self, activity: Activity) {
         let mut state = lock(&self.state);
-        (state.activity, state.since) = (activity, Instant::now());
+        state.activity = activity;
+        state.since = Instant::now();
     }
 
-    fn activity(&self) -> (Activity, Instant) {
+    fn usage(&self) -> Usage {
         let state = lock(&self.state);
-        (state.activity, state.since)
+        Usage { activity: state.activity, since: state.since }
     }
 
     /// Called when data has been received.
     fn record_activity(&self) {
         let mut state = lock(&self.state);
-        (state.activity, state.since) = (state.activity.max(Activity::Receiving), Instant::now());
+        state.activity = state.activity.max(Activity::Receiving);
+        state.since = Instant::now();
     }
 
     /// Called when part of the pending data has been written.
@@ -105,12 +115,19 @@ pub(crate) struct Connections {
     closed: Notify,
 }
 
+/// A connection that may be closed, unless its usage has changed since it was found.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    usage: Usage,
+    id: u64,
+}
+
 #[derive(Default)]
 struct ConnectionTable {
     open: BTreeMap<u64, Arc<Connection>>,
     /// What remains of the last search for idle connections, with the next one to close at the end.
     /// Without it, every new connection would examine all the others.
-    candidates: Vec<((Activity, Instant), u64)>,
+    candidates: Vec<Candidate>,
     next_id: u64,
     /// Whether a warning about the limit has been logged.
     warned: bool,
@@ -169,28 +186,32 @@ impl Connections {
             );
         }
 
-        // A connection that is in use is closed only once the reserve is used up.
-        table.close_idle(is_idle)
-            || count < self.limit + RESERVED_CONNECTIONS
-            || table.close_idle(|(activity, _)| activity <= Activity::Queued)
+        // Close an idle connection, or else use the reserve. Only once that is used up, close one
+        // whose request has not started to execute.
+        let has_closed = table.close_idle(is_idle);
+        if has_closed || count < self.limit + RESERVED_CONNECTIONS {
+            return true;
+        }
+        table.close_idle(|usage| usage.activity <= Activity::Queued)
     }
 
     /// Closes an idle connection because the open file limit has been reached.
     pub(crate) fn evict_one(&self, error: &io::Error) {
         let mut table = lock(&self.table);
-        if !std::mem::replace(&mut table.warned, true) {
+        if !table.warned {
+            table.warned = true;
             let count = table.open.len();
             tracing::warn!(
                 "cannot accept more than {count} HTTP connections, so idle ones are being closed: \
                  {error}"
             );
         }
-        table.close_idle(|(activity, _)| activity <= Activity::Receiving);
+        table.close_idle(|usage| usage.activity <= Activity::Receiving);
     }
 }
 
 /// Whether a connection is unused, or has made no progress for too long.
-fn is_idle((activity, since): (Activity, Instant)) -> bool {
+fn is_idle(Usage { activity, since }: Usage) -> bool {
     match activity {
         Activity::Idle => true,
         Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
@@ -200,28 +221,43 @@ fn is_idle((activity, since): (Activity, Instant)) -> bool {
 
 impl ConnectionTable {
     /// Closes the least active connection for which `may_close` returns true, preferring the
-    /// oldest. Searches only when no candidate is left.
-    fn close_idle(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
-        let (activity, id) = loop {
-            if self.candidates.is_empty() {
-                let all = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-                self.candidates.extend(all.filter(|(activity, _)| may_close(*activity)));
-                self.candidates.sort_unstable_by(|first, second| second.cmp(first));
-            }
-            let Some((seen, id)) = self.candidates.pop() else { return false };
-            if may_close(seen) && self.open.get(&id).is_some_and(|open| open.activity() == seen) {
-                break (seen.0, id);
-            }
-        };
+    /// oldest. Returns whether there was one.
+    fn close_idle(&mut self, may_close: impl Fn(Usage) -> bool) -> bool {
+        let Some(Candidate { usage, id }) = self.next_candidate(may_close) else { return false };
+
         // Stop counting the connection now, even though closing it takes a moment.
         if let Some(connection) = self.open.remove(&id) {
-            if activity == Activity::Queued {
+            if usage.activity == Activity::Queued {
                 connection.refused.notify_one()
             } else {
                 connection.close.notify_one()
             }
         }
         true
+    }
+
+    /// Returns the next connection to close. Searches only when no candidate is left.
+    fn next_candidate(&mut self, may_close: impl Fn(Usage) -> bool) -> Option<Candidate> {
+        loop {
+            if self.candidates.is_empty() {
+                for (&id, connection) in &self.open {
+                    let usage = connection.usage();
+                    if may_close(usage) {
+                        self.candidates.push(Candidate { usage, id });
+                    }
+                }
+                self.candidates.sort_unstable_by(|first, second| second.cmp(first));
+            }
+
+            // Skip a candidate from a search with another condition, and one that has been closed
+            // or used since.
+            let candidate = self.candidates.pop()?;
+            if may_close(candidate.usage)
+                && self.open.get(&candidate.id).is_some_and(|open| open.usage() == candidate.usage)
+            {
+                return Some(candidate);
+            }
+        }
     }
 }
 

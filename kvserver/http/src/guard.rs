@@ -54,8 +54,12 @@ impl Guard {
     pub(crate) fn check<B>(&self, request: &Request<B>) -> Result<(), ApiError> {
         let headers = request.headers();
         let host = header_text(headers, HOST);
-        if let Some(host) = host
-            .filter(|host| self.is_restricted && !is_local_host(host) && !self.hosts.contains(host))
+
+        // Against DNS rebinding: the request must name this server, not another website.
+        if self.is_restricted
+            && let Some(host) = host
+            && !is_local_host(host)
+            && !self.hosts.contains(host)
         {
             return Err(ApiError::new(
                 StatusCode::MISDIRECTED_REQUEST,
@@ -66,13 +70,11 @@ impl Guard {
                 ),
             ));
         }
-        let is_cross_site = header_text(headers, ORIGIN).is_some_and(|origin| {
-            let origin_host = origin.split_once("://").map(|(_, origin_host)| origin_host);
-            // A proxy may use a different host name or port than the browser.
-            origin_host != host
-                && !origin_host.is_some_and(|origin_host| self.hosts.contains(origin_host))
-        });
-        if is_cross_site {
+
+        // Against request forgery: a browser's request must come from a page of this server.
+        if let Some(origin) = header_text(headers, ORIGIN)
+            && self.is_cross_site(origin, host)
+        {
             return Err(ApiError::new(
                 StatusCode::FORBIDDEN,
                 "cross-site requests are not allowed. Use a non-browser client, or a page served \
@@ -80,6 +82,15 @@ impl Guard {
             ));
         }
         Ok(())
+    }
+
+    /// Whether a page at `origin` belongs to another site than `host`.
+    fn is_cross_site(&self, origin: &str, host: Option<&str>) -> bool {
+        let origin_host = origin.split_once("://").map(|(_, origin_host)| origin_host);
+        // Accept the configured names too, because a proxy may use a different host name or port
+        // than the browser.
+        origin_host != host
+            && !origin_host.is_some_and(|origin_host| self.hosts.contains(origin_host))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::answer::{
 use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
 use crate::query::{Query, decode};
-use crate::update::update;
+use crate::update::{WriteOutcome, update};
 use crate::write::{Write, parse_deletion, parse_write};
 use axum::body::Body;
 use axum::extract::Request;
@@ -22,6 +22,9 @@ use labrpc::context;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use std::collections::BTreeMap;
+
+/// The number of pairs in a list, unless the request sets a limit.
+const DEFAULT_LIMIT: u32 = 1_000;
 
 pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
@@ -38,11 +41,13 @@ pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
         #[serde(flatten)]
         read_fields: ReadFields,
     }
+
     let key = key(&uri);
     let query = Query::parse(&uri, &["consistency", "raw"])?;
     // The key itself is the first key with this prefix.
     let call = app.node.pairs(context(), key.clone(), None, 1, query.consistency);
     let Pairs { pairs, how: read_info, .. } = app.await_response(call).await??;
+
     let read_fields = ReadFields::from(&read_info);
     let mut response = match pairs.into_iter().next().filter(|pair| pair.key == key) {
         None => {
@@ -89,7 +94,8 @@ async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, A
         error: Option<&'static str>,
         index: u64,
     }
-    let (success, index) = update(app, key(uri), write).await?;
+
+    let WriteOutcome { success, index } = update(app, key(uri), write).await?;
     let (status, error) = if success {
         (StatusCode::OK, None)
     } else {
@@ -118,12 +124,14 @@ pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
         #[serde(flatten)]
         read_fields: ReadFields,
     }
+
     let query = Query::parse(&uri, &["prefix", "after", "limit", "consistency"])?;
     let prefix = query.prefix.clone();
-    let limit = query.limit.unwrap_or(1_000);
+    let limit = query.limit.unwrap_or(DEFAULT_LIMIT);
     let call = app.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
     let Pairs { pairs, more, how: read_info, .. } = app.await_response(call).await??;
-    let last = pairs.last().filter(|_| more);
+
+    let last = if more { pairs.last() } else { None };
     let page = ListResponse {
         keys: pairs.iter().filter_map(Pair::text).collect(),
         others: pairs.iter().filter(|pair| pair.text().is_none()).map(pair).collect(),

@@ -108,10 +108,12 @@ pub(crate) fn list(
     items: impl Iterator<Item = String> + Send + 'static,
     after: &'static str,
 ) -> Texts {
-    let items = items.enumerate().map(|(index, item)| ",".repeat(index.min(1)) + &item);
+    let items =
+        items.enumerate().map(|(index, item)| if index == 0 { item } else { format!(",{item}") });
     Box::new([before].into_iter().chain(items).chain([after.to_owned()]))
 }
 
+/// Joins texts until they fill a chunk. Returns `None` if no text is left.
 fn next_chunk(texts: &mut Texts) -> Option<String> {
     let mut chunk = texts.next()?;
     while chunk.len() < CHUNK_BYTES
@@ -130,19 +132,37 @@ fn chunks(mut texts: Texts) -> impl Stream<Item = io::Result<Bytes>> {
 /// takes a task, because a body is not polled until its client reads.
 fn unless_stalled(texts: Texts, permit: OwnedSemaphorePermit, timeout: Duration) -> Chunks {
     let (sender, mut receiver) = mpsc::channel(1);
-    let task = tokio::spawn(async move {
-        let mut chunks = chunks(texts);
-        loop {
-            match tokio::time::timeout(timeout, sender.reserve()).await {
-                Ok(Ok(slot)) => slot.send(chunks.next().await?),
-                Err(_) if permit.semaphore().available_permits() > 0 => {}
-                _ => return Some(io::Error::from(io::ErrorKind::TimedOut)),
-            }
-        }
+    let task = tokio::spawn(send_chunks(texts, sender, permit, timeout));
+
+    // After the last chunk, yield the task's error if it has failed or panicked.
+    let error = stream::once(task).filter_map(async |ended| match ended {
+        Ok(Ok(())) => None,
+        Ok(Err(error)) => Some(Err(error)),
+        Err(panicked) => Some(Err(panicked.into())),
     });
-    let error = stream::once(task)
-        .filter_map(async |ended| ended.unwrap_or_else(|error| Some(error.into())).map(Err));
     stream::poll_fn(move |context| receiver.poll_recv(context)).chain(error).boxed()
+}
+
+/// Sends each chunk once the client is ready for it, and holds `permit` until the end.
+async fn send_chunks(
+    texts: Texts,
+    sender: mpsc::Sender<io::Result<Bytes>>,
+    permit: OwnedSemaphorePermit,
+    timeout: Duration,
+) -> io::Result<()> {
+    let mut chunks = chunks(texts);
+    loop {
+        match tokio::time::timeout(timeout, sender.reserve()).await {
+            Ok(Ok(slot)) => match chunks.next().await {
+                Some(chunk) => slot.send(chunk),
+                None => return Ok(()),
+            },
+            // The client stalls, but no other result is waiting for memory.
+            Err(_) if permit.semaphore().available_permits() > 0 => {}
+            // The client stalls while others wait, or it has disconnected.
+            Err(_) | Ok(Err(_)) => return Err(io::ErrorKind::TimedOut.into()),
+        }
+    }
 }
 
 #[tokio::test]

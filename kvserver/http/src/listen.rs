@@ -42,16 +42,19 @@ impl ListenAddress {
     /// access is restricted to this machine but other machines could reach the address.
     pub fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
         let addresses: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
-        match addresses.iter().find(|address| self.loopback_only && !address.ip().is_loopback()) {
-            Some(external_address) => Err(io::Error::new(
+        if self.loopback_only
+            && let Some(external_address) =
+                addresses.iter().find(|address| !address.ip().is_loopback())
+        {
+            return Err(io::Error::new(
                 ErrorKind::PermissionDenied,
                 format!("{} is reachable from other machines", external_address.ip()),
-            )),
-            None if addresses.is_empty() => {
-                Err(io::Error::new(ErrorKind::NotFound, "the host name has no address"))
-            }
-            None => Ok(addresses),
+            ));
         }
+        if addresses.is_empty() {
+            return Err(io::Error::new(ErrorKind::NotFound, "the host name has no address"));
+        }
+        Ok(addresses)
     }
 
     /// Spawns a thread that listens on each new address that the name resolves to, and sends the
@@ -84,7 +87,10 @@ impl ListenAddress {
                 .open_new_sockets(&mut known_addresses, sender)
                 .err()
                 .map(|error| error.to_string());
-            if let Some(reason) = problem.as_ref().filter(|_| problem != last_problem) {
+            // Log a problem once, not at every lookup.
+            if problem != last_problem
+                && let Some(reason) = &problem
+            {
                 tracing::warn!("cannot listen on a new address for {}: {reason}", self.address);
             }
             last_problem = problem;
@@ -145,8 +151,9 @@ impl Listener {
         let address = first.local_addr()?;
         let mut listener = Listener { sockets: Vec::new(), new_sockets };
         listener.add(first)?;
-        listen_address
-            .map_or(Ok(()), |listen_address| listen_address.watch_dns(vec![address], sender))?;
+        if let Some(listen_address) = listen_address {
+            listen_address.watch_dns(vec![address], sender)?;
+        }
         Ok(listener)
     }
 

@@ -40,8 +40,11 @@ impl Query {
             if !allowed.contains(&name) {
                 return Err(unknown_parameter_error(name, allowed));
             }
-            if matches!(name, "key" | "prefix") && *selector.get_or_insert(name) != name {
-                return Err(ApiError::bad_request("expected either `key` or `prefix`"));
+            if matches!(name, "key" | "prefix") {
+                if selector.is_some_and(|earlier| earlier != name) {
+                    return Err(ApiError::bad_request("expected either `key` or `prefix`"));
+                }
+                selector = Some(name);
             }
 
             let bytes = decode(&value.replace('+', " "));

@@ -33,6 +33,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::Instrument;
 
@@ -163,6 +164,7 @@ impl HttpServer {
             let _runtime_guard = runtime.enter();
             Listener::new(socket, options.listen_address.clone())?
         };
+
         let (stop, stopped) = oneshot::channel();
         let startup = health::startup_router();
         let routes = Arc::new(RwLock::new(Routers {
@@ -170,6 +172,7 @@ impl HttpServer {
             unchecked: startup,
             metrics: None,
         }));
+
         let only_health = options.only_health;
         let limits = options.limits.clone();
         let current_routes = routes.clone();
@@ -196,6 +199,7 @@ impl HttpServer {
         let results = crate::large::ResultMemory::new(backend.metrics.memory_quota.get() as usize);
         let limits = self.limits.clone();
         let app = App { node, backend, limits, imports, large_bodies, results };
+
         let routes = |checks| {
             if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
         };
@@ -223,6 +227,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before accepting connections again after hitting the open file limit.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
+/// Accepts connections, and serves each in a task, until `stopped` completes.
 async fn serve(
     mut listener: Listener,
     options: ServerOptions,
@@ -234,80 +239,97 @@ async fn serve(
     let graceful = GracefulShutdown::new();
     batching::start();
     let hosts = Arc::new(Hosts::new(&hosts));
-    let header = limits.header;
+
     loop {
-        let accepted = async {
-            let accepted = listener.accept().await;
-            if accepted.is_ok() {
-                (accepted, Some(connections.admit().await))
-            } else {
-                (accepted, None)
-            }
-        };
-        let (stream, local_address, slot) = tokio::select! {
+        let accepted = tokio::select! {
             biased;
             _ = &mut stopped => break,
-            accepted = accepted => match accepted {
-                (Ok((stream, at)), Some(slot)) => (stream, at, slot),
-                (accepted, _) => {
-                    if let Err(error) = &accepted { connections.evict_one(error); }
-                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-                    continue;
-                }
-            },
+            accepted = accept(&mut listener, &connections) => accepted,
         };
+        let Accepted { stream, local_address, slot } = match accepted {
+            Ok(accepted) => accepted,
+            // The process has probably reached its open file limit, so free a descriptor.
+            Err(error) => {
+                connections.evict_one(&error);
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
+            }
+        };
+
         // This fails if the client has already disconnected.
         let _ = labrpc::tcp::configure(&stream);
-        let slot = Arc::new(slot);
-        let mut context = ConnectionContext {
+        let context = ConnectionContext {
             client: Client {
                 address: stream.peer_addr().ok(),
                 channel: Channel::Plain,
                 credentials: None,
             },
-            slot: slot.clone(),
+            slot: Arc::new(slot),
             routes: routes.clone(),
             guard: Guard::for_socket(local_address, hosts.clone(), only_health),
-            header_timeout: header,
+            header_timeout: limits.header,
         };
-        let tls = tls.clone();
-        let watcher = graceful.watcher();
-        tokio::spawn(async move {
-            let serve_future = async {
-                match tls {
-                    None => serve_connection(stream, context, watcher).await,
-                    Some(tls) => {
-                        match tokio::time::timeout(
-                            header,
-                            tls.accept_with(stream, context.accept_options()),
-                        )
-                        .await
-                        {
-                            Ok(Ok((stream, certificate))) => {
-                                context.client.channel =
-                                    PeerCertificate::channel(certificate.as_ref());
-                                tokio::select! {
-                                    () = serve_connection(stream, context, watcher) => {}
-                                    () = Trust::new(&tls, certificate).ended() => {}
-                                }
-                            }
-                            Ok(Err(error)) => {
-                                log_refused_certificate(context.client.address, &error)
-                            }
-                            Err(_) => {}
-                        }
-                    }
-                }
-            };
-            tokio::select! {
-                biased;
-                () = slot.evicted() => {}
-                () = serve_future => {}
-            }
-        });
+        tokio::spawn(serve_until_evicted(stream, tls.clone(), context, graceful.watcher()));
     }
+
+    // Refuse new connections, and give the requests in flight time to finish.
     drop(listener);
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, graceful.shutdown()).await;
+}
+
+/// A new connection that has been admitted.
+struct Accepted {
+    stream: TcpStream,
+    local_address: SocketAddr,
+    slot: Slot,
+}
+
+/// Waits for a connection, and then for a slot for it.
+async fn accept(listener: &mut Listener, connections: &Arc<Connections>) -> io::Result<Accepted> {
+    let (stream, local_address) = listener.accept().await?;
+    let slot = connections.admit().await;
+    Ok(Accepted { stream, local_address, slot })
+}
+
+/// Serves a connection until it ends or its slot is needed for another one.
+async fn serve_until_evicted(
+    stream: TcpStream,
+    tls: Option<Tls>,
+    context: ConnectionContext,
+    watcher: Watcher,
+) {
+    let slot = context.slot.clone();
+    let serve = async {
+        match tls {
+            None => serve_connection(stream, context, watcher).await,
+            Some(tls) => serve_tls(stream, &tls, context, watcher).await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = slot.evicted() => {}
+        () = serve => {}
+    }
+}
+
+/// Performs the TLS handshake, and serves the connection for as long as its CA is trusted.
+async fn serve_tls(stream: TcpStream, tls: &Tls, mut context: ConnectionContext, watcher: Watcher) {
+    let handshake = tls.accept_with(stream, context.accept_options());
+    let (stream, certificate) = match tokio::time::timeout(context.header_timeout, handshake).await
+    {
+        Ok(Ok(accepted)) => accepted,
+        Ok(Err(error)) => {
+            log_refused_certificate(context.client.address, &error);
+            return;
+        }
+        Err(_) => return,
+    };
+
+    context.client.channel = PeerCertificate::channel(certificate.as_ref());
+    tokio::select! {
+        () = serve_connection(stream, context, watcher) => {}
+        () = Trust::new(tls, certificate).ended() => {}
+    }
 }
 
 /// The state of a connection.
@@ -320,6 +342,8 @@ struct ConnectionContext {
 }
 
 impl ConnectionContext {
+    /// Makes the client certificate optional while authentication is enabled, because clients can
+    /// then log in instead.
     fn accept_options(&self) -> AcceptOptions {
         let Routers { metrics, .. } = &*self.routes.read().unwrap_or_else(PoisonError::into_inner);
         let can_log_in = metrics.as_ref().is_some_and(|metrics| metrics.auth_enabled.get() > 0);
@@ -329,7 +353,8 @@ impl ConnectionContext {
     async fn handle(&self, mut request: hyper::Request<Incoming>) -> Response {
         request.extensions_mut().insert(self.client.clone());
         let rejection = self.guard.check(&request).err();
-        // A rejected request does not need a slot.
+
+        // Wait for a request slot. Health checks and rejected requests do not need one.
         let skip_queue = rejection.is_some() || health::is_health_path(request.uri().path());
         let in_flight = match self.slot.begin(skip_queue).await {
             Ok(in_flight) => in_flight,
@@ -339,14 +364,17 @@ impl ConnectionContext {
                 return rejection;
             }
         };
+
+        // Choose the routes without checks if the request cannot fail them. The checks also make
+        // clients without a certificate log in, whichever route they request.
         let request = request.map(Body::new);
-        // The checks also make clients without a certificate log in, whichever route they request.
         let is_ordinary =
             conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
             if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }
         };
+
         let response = match rejection {
             Some(error) => error.into_response(),
             None => match tower_service::Service::call(&mut routes, request).await {

@@ -72,6 +72,7 @@ pub(crate) async fn register(
     struct RegisterRequest {
         seconds: u32,
     }
+
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
     let name = services::validate_name(&name).map_err(ApiError::invalid)?;
@@ -79,19 +80,18 @@ pub(crate) async fn register(
     let seconds = if body.is_empty() {
         DEFAULT_TTL_SECONDS
     } else {
-        let request = serde_json::from_slice::<RegisterRequest>(&body);
-        request
-            .map_err(|error| {
-                ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#))
-            })?
-            .seconds
-            .max(1)
+        let RegisterRequest { seconds } = serde_json::from_slice(&body).map_err(|error| {
+            ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#))
+        })?;
+        seconds.max(1)
     };
+
     let lease = rand::random_range(1..=LeaseId::MAX);
     execute(&app, Command::Grant { lease, seconds: seconds.into() }).await?;
     for command in services::register(&name, std::slice::from_ref(&address), lease) {
         execute(&app, command).await?;
     }
+
     let mut response = service_json(&name, &address);
     response["seconds"] = seconds.into();
     Ok(json(StatusCode::OK, &response))
@@ -122,7 +122,8 @@ pub(crate) async fn health(
     let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
     let (remaining, seconds) = remaining.ok_or_else(|| not_registered_error(&name, &address))?;
     let mut response = service_json(&name, &address);
-    (response["seconds"], response["left"]) = (seconds.into(), remaining.into());
+    response["seconds"] = seconds.into();
+    response["left"] = remaining.into();
     Ok(json(StatusCode::OK, &response))
 }
 

@@ -10,7 +10,7 @@ use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::json;
-use kv_cluster::protocol::Consistency;
+use kv_cluster::protocol::{Consistency, StoreResult};
 use kv_store::{
     Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Pair, Read, ReadResult,
 };
@@ -31,7 +31,8 @@ impl From<CommandError> for ApiError {
 }
 
 pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, ApiError> {
-    Ok(app.await_response(app.node.execute(context(), command)).await???)
+    let result = app.await_response(app.node.execute(context(), command)).await?;
+    flatten_errors(result)
 }
 
 pub(crate) async fn find(
@@ -39,7 +40,13 @@ pub(crate) async fn find(
     read: Read,
     consistency: Consistency,
 ) -> Result<Answer, ApiError> {
-    Ok(app.await_response(app.node.find(context(), read, consistency)).await???)
+    let result = app.await_response(app.node.find(context(), read, consistency)).await?;
+    flatten_errors(result)
+}
+
+/// Converts both the server's and the store's refusal to an error response.
+pub(crate) fn flatten_errors<T>(result: StoreResult<T>) -> Result<T, ApiError> {
+    result?.map_err(ApiError::from)
 }
 
 pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError> {
@@ -93,7 +100,8 @@ fn nested_texts(Answer { revision, done }: Answer) -> Texts {
         Done::Txn(succeeded, answers) => {
             let before = format!(r#"{start},"succeeded":{succeeded},"answers":["#);
             let answers = answers.into_iter().enumerate().flat_map(|(index, answer)| {
-                [",".repeat(index.min(1))].into_iter().chain(nested_texts(answer))
+                let separator = if index == 0 { "" } else { "," };
+                [separator.to_owned()].into_iter().chain(nested_texts(answer))
             });
             Box::new([before].into_iter().chain(answers).chain(["]}".to_owned()]))
         }

@@ -21,9 +21,8 @@ use futures::StreamExt;
 use futures::future::try_join_all;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, TEXT_ONLY_MESSAGE};
 use kv_cluster::transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
-use kv_store::{Command, Pair, Revision};
+use kv_store::{Command, Revision};
 use labrpc::context;
-use raftlab_types::KvCall;
 use serde::Serialize;
 use std::io::{self, Read};
 use std::time::Duration;
@@ -31,15 +30,15 @@ use tokio::sync::mpsc;
 
 /// Number of keys per page. The server returns fewer if they are large.
 const PAGE_SIZE: u32 = 10_000;
+/// How long the rest of a rejected body is read and discarded.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["prefix", "consistency"])?;
-    let prefix = query.prefix;
-    let consistency = query.consistency;
+
     // Read the first page before sending the header, so that a missing leader can be reported.
-    let first_page = fetch_page(&app, &prefix, None, consistency).await?;
+    let first_page = fetch_page(&app, &query.prefix, None, query.consistency).await?;
     let read_info = first_page.how;
-    let start_revision = first_page.revision;
     if read_info.may_miss_writes() {
         return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -47,65 +46,94 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
              its data anyway, run `kv --consistency stale export`",
         ));
     }
-    let mut prologue = Vec::new();
-    let export = Export::begin(read_info.index, &mut prologue);
-    let state = Some((
-        export,
-        first_page,
-        prologue,
-        Stage { needs_binary_pass: false, is_text_pass: true },
-    ));
-    let pages = futures::stream::try_unfold(state, move |state| {
-        let app = app.clone();
-        let prefix = prefix.clone();
-        async move {
-            let Some((mut export, current_page, mut json, mut stage)) = state else {
-                return Ok(None);
-            };
-            stage.write(&current_page.pairs, start_revision, &mut export, &mut json);
-            let after = current_page
-                .pairs
-                .last()
-                .filter(|_| current_page.more)
-                .map(|pair| pair.key.clone());
-            if after.is_none() && !(stage.is_text_pass && stage.needs_binary_pass) {
-                export.end(&mut json);
-                return Ok(Some((Bytes::from(json), None)));
-            }
-            stage.is_text_pass &= after.is_some();
-            let next = fetch_page(&app, &prefix, after, consistency).await;
-            let next = next.map_err(|error| io::Error::other(format!("{error:?}")))?;
-            Ok::<_, io::Error>(Some((Bytes::from(json), Some((export, next, Vec::new(), stage)))))
-        }
+
+    let exporter = Exporter::new(app, query, first_page);
+    let chunks = futures::stream::try_unfold(Some(exporter), async |exporter| match exporter {
+        Some(exporter) => exporter.next_chunk().await.map(Some),
+        None => Ok(None),
     });
-    let mut response = Response::new(Body::from_stream(pages));
+    let mut response = Response::new(Body::from_stream(chunks));
     set_content_headers(&mut response, "application/json");
     add_read_headers(&mut response, &read_info);
     Ok(response)
 }
 
-/// The stage of an export. The first pass writes the text pairs. A second pass, if needed, writes
-/// the pairs that are empty or not text.
-struct Stage {
-    is_text_pass: bool,
-    needs_binary_pass: bool,
+/// One of the two passes over the keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Writes the pairs that are non-empty text.
+    Text,
+    /// Writes the pairs that are empty or not text. Runs only if the first pass has met any.
+    Binary,
 }
 
-impl Stage {
-    fn write(
-        &mut self,
-        pairs: &[Pair],
-        start_revision: Revision,
-        export: &mut Export,
-        json: &mut Vec<u8>,
-    ) {
-        for pair in pairs {
-            match pair.text().filter(|(_, value)| !value.is_empty()) {
-                Some((key, value)) if self.is_text_pass => export.add(key, value, json),
+/// An export in progress.
+struct Exporter {
+    app: App,
+    query: Query,
+    /// The store's revision when the first page was read.
+    start_revision: Revision,
+    pass: Pass,
+    needs_binary_pass: bool,
+    /// The page to write next.
+    page: Pairs,
+    export: Export,
+    /// The output that has not been sent yet.
+    json: Vec<u8>,
+}
+
+impl Exporter {
+    fn new(app: App, query: Query, first_page: Pairs) -> Exporter {
+        let mut json = Vec::new();
+        let export = Export::begin(first_page.how.index, &mut json);
+        Exporter {
+            app,
+            query,
+            start_revision: first_page.revision,
+            pass: Pass::Text,
+            needs_binary_pass: false,
+            page: first_page,
+            export,
+            json,
+        }
+    }
+
+    /// Encodes the current page and fetches the next. Returns the output, and the exporter unless
+    /// the export is complete.
+    async fn next_chunk(mut self) -> io::Result<(Bytes, Option<Exporter>)> {
+        self.write_page();
+
+        // Continue after the last key, start over for the binary pass, or end the export.
+        let after = match self.page.pairs.last() {
+            Some(last) if self.page.more => Some(last.key.clone()),
+            _ if self.pass == Pass::Text && self.needs_binary_pass => {
+                self.pass = Pass::Binary;
+                None
+            }
+            _ => {
+                self.export.end(&mut self.json);
+                return Ok((Bytes::from(self.json), None));
+            }
+        };
+
+        let next = fetch_page(&self.app, &self.query.prefix, after, self.query.consistency).await;
+        self.page = next.map_err(|error| io::Error::other(format!("{error:?}")))?;
+        let chunk = Bytes::from(std::mem::take(&mut self.json));
+        Ok((chunk, Some(self)))
+    }
+
+    /// Writes those pairs of the current page that belong to the current pass.
+    fn write_page(&mut self) {
+        for pair in &self.page.pairs {
+            let text = pair.text().filter(|(_, value)| !value.is_empty());
+            match (self.pass, text) {
+                (Pass::Text, Some((key, value))) => self.export.add(key, value, &mut self.json),
+                (Pass::Text, None) => self.needs_binary_pass = true,
                 // Already exported, unless it became text after the export began.
-                Some(_) if pair.modified <= start_revision => {}
-                _ if self.is_text_pass => self.needs_binary_pass = true,
-                _ => export.add_other(&pair.key, &pair.value, pair.modified, json),
+                (Pass::Binary, Some(_)) if pair.modified <= self.start_revision => {}
+                (Pass::Binary, _) => {
+                    self.export.add_other(&pair.key, &pair.value, pair.modified, &mut self.json)
+                }
             }
         }
     }
@@ -135,6 +163,7 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
         #[serde(skip_serializing_if = "Vec::is_empty")]
         left_out_keys: Vec<String>,
     }
+
     let (parts, body) = request.into_parts();
     Query::parse(&parts.uri, &[])?;
     let Ok(_permit) = app.imports.clone().try_acquire_owned() else {
@@ -145,12 +174,14 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
         .get(CONTENT_TYPE)
         .is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
     let format = if is_csv { Format::Csv { delimiter: None } } else { Format::Json };
+
     let mut progress = ImportProgress::default();
     write_all(&app, body, format, &mut progress)
         .await
         .map_err(|error| error.with_imported(progress.imported))?;
+
     let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = progress;
-    let left_out = Some(count).filter(|count| *count > 0);
+    let left_out = if count > 0 { Some(count) } else { None };
     let imported = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
     let mut response = json(StatusCode::OK, &imported);
     add_index_header(&mut response, index);
@@ -182,34 +213,50 @@ async fn write_all(
             &batch_sender,
         );
     });
+
     // When writing ends, the channel closes. This stops the parser, and with it the task that feeds
     // the parser.
     let write_loop = async move {
         while let Some(batch) = batches.recv().await {
-            let (batch, mut binary) = batch.map_err(|error| {
+            let (texts, binary) = batch.map_err(|error| {
                 ApiError::bad_request(format!("cannot import the data: {error}"))
             })?;
-            let to_call =
-                |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
-            let (batch, rest): (Batch, Batch) =
-                batch.into_iter().partition(|(key, value)| to_call(key, value).is_some());
-            binary.extend(
-                rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())),
-            );
-            write_binary(app, binary, progress).await?;
-            let writes = batch.into_iter().map(|(key, value)| async {
-                app.await_response(app.node.operate(context(), KvCall::Put { key, value }))
-                    .await?
-                    .map_err(ApiError::from)
-            });
-            let results = try_join_all(writes).await?;
-            progress.imported += results.len() as u64;
-            progress.index =
-                results.iter().map(|results| results.index).max().unwrap_or(progress.index);
+            write_batch(app, texts, binary, progress).await?;
         }
         Ok(())
     };
-    futures::join!(feed(body, chunk_sender, app.limits.body), write_loop).1
+    let ((), result) = futures::join!(feed(body, chunk_sender, app.limits.body), write_loop);
+    result
+}
+
+/// Writes a batch, which contains each key only once.
+async fn write_batch(
+    app: &App,
+    texts: Batch,
+    mut binary: BinaryBatch,
+    progress: &mut ImportProgress,
+) -> Result<(), ApiError> {
+    // Text that is empty or too large for a plain put needs the store, like binary data.
+    let mut puts = Vec::new();
+    for (key, value) in texts {
+        match Write::Put(value.as_str().into()).to_legacy_call(key.as_bytes()) {
+            Some(put) => puts.push(put),
+            None => {
+                binary.insert(key.into_bytes(), value.into_bytes());
+            }
+        }
+    }
+    write_binary(app, binary, progress).await?;
+
+    let writes = puts.into_iter().map(|put| async {
+        app.await_response(app.node.operate(context(), put)).await?.map_err(ApiError::from)
+    });
+    let results = try_join_all(writes).await?;
+    progress.imported += results.len() as u64;
+    if let Some(index) = results.iter().map(|result| result.index).max() {
+        progress.index = index;
+    }
+    Ok(())
 }
 
 /// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty
@@ -225,15 +272,15 @@ async fn write_binary(
     if !runs_store(app).await? {
         let mut empty = Batch::new();
         for (key, value) in binary {
-            let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(
-                key.ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?,
-                String::new(),
-            );
+            match String::from_utf8(key) {
+                Ok(key) if value.is_empty() => empty.insert(key, String::new()),
+                _ => return Err(ApiError::bad_request(TEXT_ONLY_MESSAGE)),
+            };
         }
         progress.left_out.take_from(&mut empty);
         return Ok(());
     }
+
     let puts = binary
         .into_iter()
         .map(async |(key, value)| execute(app, Command::Do(put(key.into(), value.into()))).await);
@@ -258,8 +305,9 @@ async fn feed(
         };
         let failed = chunk.is_err();
         if sender.send(chunk).await.is_err() || failed {
-            // Closing a connection with unread data resets it, and the client may lose the error.
-            tokio::spawn(tokio::time::timeout(Duration::from_secs(2), body.count()));
+            // Drain the body: closing a connection with unread data resets it, and the client may
+            // lose the error.
+            tokio::spawn(tokio::time::timeout(DRAIN_TIMEOUT, body.count()));
             return;
         }
     }

@@ -4,90 +4,101 @@ use crate::App;
 use crate::answer::ApiError;
 use crate::body::too_large_error;
 use crate::store::{execute, find};
-use crate::write::Write;
+use crate::write::{NewValue, Write};
 use kv_cluster::protocol::{
     Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE,
 };
 use kv_store::{
-    Bytes, Command, Compare, Delete, Done, Keys, Operand, Operation, Put, Read, ReadResult,
-    Relation, Txn,
+    Bytes, Command, Compare, Delete, Done, Keys, Operand, Operation, Pair, Put, Read, Relation, Txn,
 };
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome};
 
-/// Executes a write. Returns whether the condition was met, and the applied index.
-pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool, u64), ApiError> {
+/// The result of a write.
+pub(crate) struct WriteOutcome {
+    /// Whether the write's condition, if any, was met.
+    pub(crate) success: bool,
+    /// The applied index afterwards.
+    pub(crate) index: u64,
+}
+
+/// Executes a write.
+pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<WriteOutcome, ApiError> {
     if key.is_empty() {
         return Err(ApiError::bad_request("the key must not be empty"));
     }
     if key.len() + write.len() > MAX_REQUEST_BYTES {
         return Err(too_large_error());
     }
-    // Only the store distinguishes an empty value from a missing key.
-    let call = write.to_legacy_call(&key).filter(|_| !matches!(write, Write::Swap(None, _)));
-    if let Some(call) = call {
+
+    // Prefer the legacy call, unless the key must not exist: only the store distinguishes an empty
+    // value from a missing key.
+    let requires_absence = matches!(write, Write::Swap { from: None, .. });
+    if !requires_absence && let Some(call) = write.to_legacy_call(&key) {
         match operate(app, call).await? {
-            // The value would exceed one megabyte.
+            // The value would exceed one megabyte, which only the store supports.
             Err(NodeError::TooLarge(_)) if matches!(write, Write::Append(_)) => {}
             result => return Ok(result?),
         }
     }
-    if let Some(result) = update_store(app, &key, &write).await? {
-        return Ok((result, app.await_response(app.node.status(context())).await?.applied_index));
+
+    if runs_store(app).await? {
+        let success = update_store(app, &key, &write).await?;
+        let index = app.await_response(app.node.status(context())).await?.applied_index;
+        return Ok(WriteOutcome { success, index });
     }
+
+    // Without the store, the legacy call is all there is.
     let call =
         write.to_legacy_call(&key).ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?;
     Ok(operate(app, call).await??)
 }
 
-async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), NodeError>, ApiError> {
+async fn operate(app: &App, call: KvCall) -> Result<Result<WriteOutcome, NodeError>, ApiError> {
     let result = app.await_response(app.node.operate(context(), call)).await?;
-    Ok(result.map(|OperationResult { outcome, index }| {
-        (outcome != KvOutcome::Swapped { swapped: false }, index)
+    Ok(result.map(|OperationResult { outcome, index }| WriteOutcome {
+        success: outcome != KvOutcome::Swapped { swapped: false },
+        index,
     }))
 }
 
-/// Executes a write on the store. Returns `None` if the cluster does not run the store.
-async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bool>, ApiError> {
-    let single_key = || Keys::One(key.clone());
-    if !runs_store(app).await? {
-        return Ok(None);
-    }
+/// Executes a write on the store. Returns whether its condition was met.
+async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<bool, ApiError> {
+    let needs_current = matches!(write, Write::Append(_) | Write::Swap { .. });
     loop {
-        // Permission to write is enough unless the write depends on the current value.
-        let read_result = match write {
-            Write::Put(_) | Write::Delete => ReadResult::default(),
-            Write::Append(_) | Write::Swap(..) => {
-                match find(app, Read::of(single_key()), Consistency::Strong).await?.done {
-                    Done::Read(read_result) => read_result,
-                    _ => return Err(ApiError::bad_request("unexpected response from the store")),
-                }
+        // Read the key only if necessary, so that permission to write is enough otherwise.
+        let current = if needs_current { read_pair(app, key).await? } else { None };
+        let mut change = match write.new_value(current.as_ref().map(|pair| &pair.value)) {
+            NewValue::ConditionFailed => return Ok(false),
+            NewValue::Set(value) if key.len() + value.len() > MAX_REQUEST_BYTES => {
+                return Err(too_large_error());
+            }
+            NewValue::Set(value) => put(key.clone(), value),
+            NewValue::Delete => {
+                Operation::Delete(Delete { keys: Keys::One(key.clone()), previous: false })
             }
         };
-        let current = read_result.pairs.first();
-        let Some(value) = write.new_value(current.map(|pair| &pair.value)) else {
-            return Ok(Some(false));
-        };
-        if key.len() + value.as_ref().map_or(0, |value| value.len()) > MAX_REQUEST_BYTES {
-            return Err(too_large_error());
+
+        // Make the change only if the key is still as it was read. A missing key has revision 0.
+        if needs_current {
+            let to = Operand::Modified(current.map_or(0, |pair| pair.modified));
+            let compare = vec![Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to }];
+            change = Operation::Txn(Txn { compare, success: vec![change], failure: Vec::new() });
         }
-        let change = match value {
-            Some(value) => put(key.clone(), value),
-            None => Operation::Delete(Delete { keys: single_key(), previous: false }),
-        };
-        let change = match write {
-            Write::Put(_) | Write::Delete => change,
-            Write::Append(_) | Write::Swap(..) => {
-                // A missing key has revision 0.
-                let to = Operand::Modified(current.map_or(0, |pair| pair.modified));
-                let compare = vec![Compare { keys: single_key(), is: Relation::Equal, to }];
-                Operation::Txn(Txn { compare, success: vec![change], failure: Vec::new() })
-            }
-        };
+
         // If the comparison fails, another client has changed the key in the meantime, so retry.
-        if !matches!(execute(app, Command::Do(change)).await?.done, Done::Txn(false, _)) {
-            return Ok(Some(true));
+        let answer = execute(app, Command::Do(change)).await?;
+        if !matches!(answer.done, Done::Txn(false, _)) {
+            return Ok(true);
         }
+    }
+}
+
+/// Reads a key from the store.
+async fn read_pair(app: &App, key: &Bytes) -> Result<Option<Pair>, ApiError> {
+    match find(app, Read::of(Keys::One(key.clone())), Consistency::Strong).await?.done {
+        Done::Read(result) => Ok(result.pairs.into_iter().next()),
+        _ => Err(ApiError::bad_request("unexpected response from the store")),
     }
 }
 
@@ -98,11 +109,11 @@ pub(crate) fn put(key: Bytes, value: Bytes) -> Operation {
 
 /// Whether the cluster runs the store.
 pub(crate) async fn runs_store(app: &App) -> Result<bool, ApiError> {
-    match app
-        .await_response(app.node.execute(context(), Command::Do(Operation::Txn(Txn::default()))))
-        .await?
-    {
+    // Send an empty transaction, which a server without the store refuses as invalid.
+    let probe = Command::Do(Operation::Txn(Txn::default()));
+    match app.await_response(app.node.execute(context(), probe)).await? {
+        Ok(_) => Ok(true),
         Err(NodeError::Invalid(_)) => Ok(false),
-        answer => Ok(answer.map(|_| true)?),
+        Err(error) => Err(error.into()),
     }
 }

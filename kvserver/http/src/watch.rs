@@ -4,7 +4,7 @@ use crate::App;
 use crate::answer::{ApiError, set_content_headers};
 use crate::large::{Chunks, to_json};
 use crate::query::Query;
-use crate::store::keys;
+use crate::store::{flatten_errors, keys};
 use axum::body::Body;
 use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
@@ -27,12 +27,13 @@ async fn next_batch(
     from: Option<Revision>,
     timeout_ms: u64,
 ) -> Result<(Chunks, Revision), ApiError> {
-    // A second attempt must return the same events, even if the watch has no start.
+    // The events are fetched again if there is no memory for them at first. Remember where they
+    // began, so that the second attempt returns the same ones even if the watch has no start.
     let first_revision = OnceLock::new();
     let fetch = || async {
         let from = first_revision.get().copied().or(from);
         let call = app.node.events(context(), keys.clone(), from, timeout_ms);
-        let batch = app.await_response(call).await???;
+        let batch = flatten_errors(app.await_response(call).await?)?;
         if let Some(event) = batch.events.first() {
             first_revision.get_or_init(|| event.revision());
         }

@@ -23,10 +23,20 @@ use serde::Deserialize;
 pub(crate) enum Write {
     Put(Bytes),
     Append(Bytes),
-    /// Sets or deletes the key if its value equals the first field. If that field is `None`, the
-    /// key must not exist.
-    Swap(Option<Bytes>, Option<Bytes>),
+    /// Sets the key to `to`, or deletes it for `None`, if its value equals `from`. If `from` is
+    /// `None`, the key must not exist.
+    Swap {
+        from: Option<Bytes>,
+        to: Option<Bytes>,
+    },
     Delete,
+}
+
+/// What a write does to a key, given its current value.
+pub(crate) enum NewValue {
+    Set(Bytes),
+    Delete,
+    ConditionFailed,
 }
 
 #[derive(Deserialize)]
@@ -104,7 +114,7 @@ fn parse_json_body(json: &[u8], is_declared_json: bool) -> Result<Write, ApiErro
     let value = text_or_base64("value", body.value, body.value_base64)?;
     let append = text_or_base64("append", body.append, body.append_base64)?;
     match (value, append, condition(body.only_if, body.if_base64)?) {
-        (Some(to), None, Some(from)) => Ok(Write::Swap(from, Some(to))),
+        (Some(to), None, Some(from)) => Ok(Write::Swap { from, to: Some(to) }),
         (Some(value), None, None) => Ok(Write::Put(value)),
         (None, Some(suffix), None) => Ok(Write::Append(suffix)),
         _ => Err(ApiError::bad_request(EXPECTED_BODY)),
@@ -131,7 +141,7 @@ pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
 
     let body: Body = serde_json::from_slice(strip_bom(body)).map_err(invalid_deletion_error)?;
     match condition(body.only_if, body.if_base64)? {
-        Some(from) => Ok(Write::Swap(from, None)),
+        Some(from) => Ok(Write::Swap { from, to: None }),
         None => Err(invalid_deletion_error("`if` is missing")),
     }
 }
@@ -154,8 +164,8 @@ impl Write {
     /// Adds the condition that the key must not exist.
     pub(crate) fn only_if_absent(self) -> Result<Write, ApiError> {
         match self {
-            Write::Put(value) => Ok(Write::Swap(None, Some(value))),
-            Write::Swap(None, Some(_)) => Ok(self),
+            Write::Put(value) => Ok(Write::Swap { from: None, to: Some(value) }),
+            Write::Swap { from: None, to: Some(_) } => Ok(self),
             _ => Err(ApiError::bad_request(
                 "`If-None-Match: *` can only be combined with a new value. Remove either the \
                  header or the other fields in the body",
@@ -166,8 +176,10 @@ impl Write {
     /// Returns the number of bytes to write.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Write::Put(value) | Write::Append(value) | Write::Swap(_, Some(value)) => value.len(),
-            Write::Swap(_, None) | Write::Delete => 0,
+            Write::Put(value) | Write::Append(value) | Write::Swap { to: Some(value), .. } => {
+                value.len()
+            }
+            Write::Swap { to: None, .. } | Write::Delete => 0,
         }
     }
 
@@ -178,10 +190,10 @@ impl Write {
         let call = match self {
             Write::Put(value) => KvCall::Put { key, value: to_non_empty_text(value)? },
             Write::Append(value) => KvCall::Append { key, value: to_non_empty_text(value)? },
-            Write::Swap(old, new) => {
-                let from = to_text(old.as_deref().unwrap_or_default())?;
-                let to = match new {
-                    Some(new) => to_non_empty_text(new)?,
+            Write::Swap { from, to } => {
+                let from = to_text(from.as_deref().unwrap_or_default())?;
+                let to = match to {
+                    Some(to) => to_non_empty_text(to)?,
                     None => String::new(),
                 };
                 KvCall::Cas { key, from, to }
@@ -189,25 +201,32 @@ impl Write {
             Write::Delete => KvCall::Delete { key },
         };
 
-        let compared_bytes = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
+        let compared_bytes =
+            if let Write::Swap { from: Some(from), .. } = self { from.len() } else { 0 };
         if call.key().len() + self.len() + compared_bytes > MAX_OPERATION_BYTES {
             return None;
         }
         Some(call)
     }
 
-    /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the
-    /// condition is not met.
-    pub(crate) fn new_value(&self, current: Option<&Bytes>) -> Option<Option<Bytes>> {
+    /// Returns what the write does to a key of the store that has this value.
+    pub(crate) fn new_value(&self, current: Option<&Bytes>) -> NewValue {
         let current_bytes: &[u8] = current.map_or(&[], |current| current);
         match self {
-            Write::Put(value) => Some(Some(value.clone())),
-            Write::Append(suffix) => Some(Some([current_bytes, suffix].concat().into())),
-            Write::Swap(None, to) if current.is_none() => Some(to.clone()),
-            // Older clients also use an empty string to mean a missing key.
-            Write::Swap(Some(from), to) if current_bytes == &**from => Some(to.clone()),
-            Write::Swap(..) => None,
-            Write::Delete => Some(None),
+            Write::Put(value) => NewValue::Set(value.clone()),
+            Write::Append(suffix) => NewValue::Set([current_bytes, suffix].concat().into()),
+            Write::Delete => NewValue::Delete,
+            Write::Swap { from, to } => {
+                let is_met = match from {
+                    None => current.is_none(),
+                    // Older clients also use an empty string to mean a missing key.
+                    Some(from) => current_bytes == &**from,
+                };
+                if !is_met {
+                    return NewValue::ConditionFailed;
+                }
+                to.clone().map_or(NewValue::Delete, NewValue::Set)
+            }
         }
     }
 }

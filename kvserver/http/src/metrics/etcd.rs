@@ -47,19 +47,22 @@ pub struct EtcdMetrics {
 
 /// Adds to a gauge until it is dropped.
 #[derive(Debug)]
-pub struct Counted(Gauge, i64);
+pub struct Counted {
+    gauge: Gauge,
+    count: i64,
+}
 
 impl Counted {
     /// Adds `count` to the gauge.
     pub fn new(gauge: &Gauge, count: usize) -> Counted {
         gauge.inc_by(count as i64);
-        Counted(gauge.clone(), count as i64)
+        Counted { gauge: gauge.clone(), count: count as i64 }
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.dec_by(self.1);
+        self.gauge.dec_by(self.count);
     }
 }
 
@@ -142,7 +145,9 @@ impl EtcdMetrics {
             self.leases_granted.inc();
         } else if after < before {
             self.leases_revoked.inc();
-            self.leases_expired.inc_by(is_own_expiry.into());
+            if is_own_expiry {
+                self.leases_expired.inc();
+            }
         }
     }
 

@@ -151,73 +151,77 @@ pub(crate) struct Gauges {
 impl Gauges {
     pub(crate) fn new(registry: &mut Registry) -> Gauges {
         let gauges = Gauges::default();
+        gauges.register_plain_gauges(registry);
+        gauges.register_others(registry);
+        gauges
+    }
+
+    fn register_plain_gauges(&self, registry: &mut Registry) {
         let definitions = [
-            ("raft_term_current", "Current term", &gauges.term),
-            ("raft_state", "Role of the server: 0 follower, 1 candidate, 2 leader", &gauges.state),
-            ("raft_is_leader", "Whether this server is the leader", &gauges.is_leader),
-            ("raft_has_leader", "Whether this server knows the leader", &gauges.has_leader),
+            ("raft_term_current", "Current term", &self.term),
+            ("raft_state", "Role of the server: 0 follower, 1 candidate, 2 leader", &self.state),
+            ("raft_is_leader", "Whether this server is the leader", &self.is_leader),
+            ("raft_has_leader", "Whether this server knows the leader", &self.has_leader),
             (
                 "raft_ready",
                 "Whether this server can serve requests that need a quorum",
-                &gauges.ready,
+                &self.ready,
             ),
-            ("raft_last_index", "Index of the last log entry", &gauges.last_index),
-            ("raft_commit_index", "Highest log index known to be committed", &gauges.commit_index),
-            ("raft_applied_index", "Index of the last applied log entry", &gauges.applied_index),
+            ("raft_last_index", "Index of the last log entry", &self.last_index),
+            ("raft_commit_index", "Highest log index known to be committed", &self.commit_index),
+            ("raft_applied_index", "Index of the last applied log entry", &self.applied_index),
             (
                 "raft_snapshot_index",
                 "Last log index covered by the latest snapshot",
-                &gauges.snapshot_index,
+                &self.snapshot_index,
             ),
-            (
-                "raft_log_bytes",
-                "Size in bytes of the log since the last snapshot",
-                &gauges.log_bytes,
-            ),
-            ("kv_keys", "Number of keys in the store", &gauges.keys),
-            ("kv_disk_free_bytes", "Free disk space in bytes", &gauges.free_bytes),
+            ("raft_log_bytes", "Size in bytes of the log since the last snapshot", &self.log_bytes),
+            ("kv_keys", "Number of keys in the store", &self.keys),
+            ("kv_disk_free_bytes", "Free disk space in bytes", &self.free_bytes),
             (
                 "kv_disk_low",
                 "Whether writes are rejected because the disk is nearly full",
-                &gauges.disk_low,
+                &self.disk_low,
             ),
-            ("process_resident_memory_bytes", "Resident memory size in bytes", &gauges.memory),
-            ("kv_up_seconds", "Server uptime in seconds", &gauges.up_seconds),
+            ("process_resident_memory_bytes", "Resident memory size in bytes", &self.memory),
+            ("kv_up_seconds", "Server uptime in seconds", &self.up_seconds),
         ];
         for (name, help, gauge) in definitions {
             registry.register(name, help, gauge.clone());
         }
+    }
+
+    /// Registers the metrics that have labels or another type.
+    fn register_others(&self, registry: &mut Registry) {
         registry.register(
             "raft_peers_total",
             "Number of servers in the cluster",
-            gauges.peers.clone(),
+            self.peers.clone(),
         );
         let help = "Number of log entries after the latest snapshot";
-        registry.register("raft_log_entries_total", help, gauges.entries.clone());
+        registry.register("raft_log_entries_total", help, self.entries.clone());
         // The library appends `_total`.
         registry.register(
             "raft_commits",
             "Log entries committed since the cluster was created",
-            gauges.commits.clone(),
+            self.commits.clone(),
         );
         let help = "Expiry time of the server certificate and the CA certificate";
         registry.register(
             "kv_certificate_expiry_timestamp_seconds",
             help,
-            gauges.certificates.clone(),
+            self.certificates.clone(),
         );
         registry.register(
             "kv_server_info",
             "Identity of the server and its cluster",
-            gauges.identity.clone(),
+            self.identity.clone(),
         );
         let help = "Follower lag in log entries; reported only by the leader";
-        registry.register("raft_replication_lag", help, gauges.lag.clone());
-        gauges
+        registry.register("raft_replication_lag", help, self.lag.clone());
     }
 
     pub(crate) fn set(&self, status: &NodeStatus) {
-        let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.term.set(number(status.term));
         self.state.set(match status.role {
             Role::Follower => 0,
@@ -227,6 +231,7 @@ impl Gauges {
         self.is_leader.set(i64::from(status.role == Role::Leader));
         self.has_leader.set(i64::from(status.leader.is_some()));
         self.ready.set(i64::from(status.ready));
+
         self.peers.0.set(number(status.members.len() as u64));
         self.last_index.set(number(status.last_index));
         self.entries.0.set(number(status.last_index.saturating_sub(status.snapshot_index)));
@@ -234,12 +239,19 @@ impl Gauges {
         self.commit_index.set(number(status.commit_index));
         self.applied_index.set(number(status.applied_index));
         self.snapshot_index.set(number(status.snapshot_index));
+
         self.log_bytes.set(number(status.log_bytes));
         self.keys.set(number(status.keys));
         self.free_bytes.set(number(status.disk.free_bytes));
         self.disk_low.set(i64::from(status.disk.nearly_full));
         self.up_seconds.set(number(status.up_ms / 1000));
         self.memory.set(number(resident_bytes().unwrap_or(0)));
+
+        self.set_identity(status);
+        self.set_lag(status);
+    }
+
+    fn set_identity(&self, status: &NodeStatus) {
         let first = status.members.iter().min_by_key(|member| member.server);
         self.identity.clear();
         self.identity
@@ -250,7 +262,10 @@ impl Gauges {
                 version: status.version.clone(),
             })
             .set(1);
-        // Only the leader knows the lag.
+    }
+
+    /// Sets the lag of each follower. Only the leader knows it.
+    fn set_lag(&self, status: &NodeStatus) {
         self.lag.clear();
         for member in status.members.iter().filter(|member| member.server != status.server) {
             if let Some(matched) = member.matched {
@@ -259,9 +274,7 @@ impl Gauges {
             }
         }
     }
-}
 
-impl Gauges {
     pub(crate) fn set_certificate_expiry(&self, expiry: &Expiry) {
         for (owner, time) in [("server", expiry.certificate), ("authority", expiry.authority)] {
             let unix_time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -269,6 +282,11 @@ impl Gauges {
             self.certificates.get_or_create(&Certificate { of: owner }).set(seconds);
         }
     }
+}
+
+/// Converts a number for a gauge, which is signed.
+fn number(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 /// Reads the value from `/proc`, so it is available only on Linux.

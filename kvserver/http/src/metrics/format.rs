@@ -24,23 +24,28 @@ impl Format {
     /// Returns the format preferred by an `Accept` header. The default is text, for people who use
     /// curl.
     pub fn from_accept_header(accept: &str) -> Format {
-        let weight = |media_type: &str| {
-            let media_ranges = accept.split(',').map(|range| range.split(';').map(str::trim));
-            let weights = media_ranges.filter_map(|mut words| {
-                let matches_type = words.next()?.eq_ignore_ascii_case(media_type);
-                let weight = words.find_map(|word| word.strip_prefix("q=")?.parse::<f32>().ok());
-                matches_type.then(|| weight.unwrap_or(1.0))
-            });
-            weights.fold(0.0, f32::max)
-        };
-        let open_metrics = weight("application/openmetrics-text");
-        let plain_text_weight = weight("text/plain");
+        let open_metrics = weight(accept, "application/openmetrics-text");
+        let plain_text_weight = weight(accept, "text/plain");
         if open_metrics > 0.0 && open_metrics >= plain_text_weight {
             Format::OpenMetrics
         } else {
             Format::Text
         }
     }
+}
+
+/// Returns how much an `Accept` header prefers a media type: its highest `q` parameter, which
+/// defaults to 1, or 0 if the type is not listed.
+fn weight(accept: &str, media_type: &str) -> f32 {
+    let mut highest: f32 = 0.0;
+    for range in accept.split(',') {
+        let mut words = range.split(';').map(str::trim);
+        if words.next().is_some_and(|name| name.eq_ignore_ascii_case(media_type)) {
+            let weight = words.find_map(|word| word.strip_prefix("q=")?.parse().ok());
+            highest = highest.max(weight.unwrap_or(1.0));
+        }
+    }
+    highest
 }
 
 /// Converts OpenMetrics to the older format, where the `TYPE` line contains a counter's full name
@@ -51,6 +56,7 @@ pub(crate) fn to_legacy_format(text: &str) -> String {
     for line in text.lines() {
         let mut words = line.splitn(4, ' ');
         match (words.next(), words.next(), words.next(), words.next()) {
+            // Hold the description back until the following `TYPE` line gives the full name.
             (Some("#"), Some("HELP"), Some(_), description) => help = description,
             (Some("#"), Some("TYPE"), Some(name), Some(kind)) => {
                 let suffix = if kind == "counter" { "_total" } else { "" };

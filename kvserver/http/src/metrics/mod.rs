@@ -67,8 +67,10 @@ pub struct Metrics {
     fsync: Histogram,
     round_trips: ByPeer<Histogram>,
     requests: Family<Request, Counter>,
-    /// Client request latency, for reads and for writes.
-    request: [Histogram; 2],
+    /// Latency of client reads.
+    read: Histogram,
+    /// Latency of client writes.
+    write: Histogram,
 }
 
 /// The outcome of a client's request.
@@ -92,7 +94,7 @@ impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::default();
         let gauges = Gauges::new(&mut registry);
-        let metrics = Metrics {
+        let mut metrics = Metrics {
             gauges,
             applied: ByCommand::default(),
             etcd: EtcdMetrics::default(),
@@ -112,15 +114,20 @@ impl Default for Metrics {
             fsync: latency_histogram(),
             round_trips: ByPeer::new_with_constructor(latency_histogram),
             requests: Family::default(),
-            request: [latency_histogram(), latency_histogram()],
+            read: latency_histogram(),
+            write: latency_histogram(),
             registry,
         };
-        metrics.register()
+        metrics.register_gauges();
+        metrics.register_counters();
+        metrics.register_durations();
+        metrics.register_requests();
+        metrics
     }
 }
 
 impl Metrics {
-    fn register(mut self) -> Self {
+    fn register_gauges(&mut self) {
         let registry = &mut self.registry;
         registry.register(
             "kv_auth_enabled",
@@ -135,6 +142,10 @@ impl Metrics {
         registry.register("kv_memory_quota_bytes", help, self.memory_quota.clone());
         let help = "Whether writes are rejected because the data has reached the memory quota";
         registry.register("kv_memory_quota_reached", help, self.memory_quota_reached.clone());
+    }
+
+    fn register_counters(&mut self) {
+        let registry = &mut self.registry;
         // The library appends `_total` to the names of counters.
         registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
         registry.register(
@@ -155,6 +166,10 @@ impl Metrics {
         );
         registry.register("raft_snapshot", "Snapshots taken", self.snapshots.clone());
         registry.register("raft_restore", "Snapshots restored", self.restores.clone());
+    }
+
+    fn register_durations(&mut self) {
+        let registry = &mut self.registry;
         registry.register(
             "raft_apply_duration_seconds",
             "Time to apply a command",
@@ -180,21 +195,28 @@ impl Metrics {
             "Round-trip time from the leader to another server, sampled",
             self.round_trips.clone(),
         );
+    }
+
+    fn register_requests(&mut self) {
+        let registry = &mut self.registry;
         registry.register(
             "kv_requests",
             "Client requests, by kind and outcome",
             self.requests.clone(),
         );
-        let [read, write] = self.request.clone();
-        registry.register("kv_read_duration_seconds", "Latency of client reads", read);
-        registry.register("kv_write_duration_seconds", "Latency of client writes", write);
-        self
+        registry.register("kv_read_duration_seconds", "Latency of client reads", self.read.clone());
+        registry.register(
+            "kv_write_duration_seconds",
+            "Latency of client writes",
+            self.write.clone(),
+        );
     }
 
     /// Records the response to a client's request.
     pub fn record_request(&self, kind: Kind, outcome: RequestOutcome, duration: Duration) {
         self.requests.get_or_create(&Request::new(kind, outcome)).inc();
-        self.request[usize::from(kind != Kind::Get)].observe(duration.as_secs_f64());
+        let latencies = if kind == Kind::Get { &self.read } else { &self.write };
+        latencies.observe(duration.as_secs_f64());
     }
 
     /// Records that a command was applied.
