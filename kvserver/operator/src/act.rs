@@ -50,7 +50,7 @@ pub(crate) async fn execute_step(
         }
         Step::Interrupt(server) => delete_pod(api, observation, *server).await,
         Step::DeleteVolume(server) => match observation.volumes.get(server) {
-            Some(volume) => api.delete(volume, true).await,
+            Some(volume) => api.delete_if_unchanged(volume).await,
             None => Ok(()),
         },
         Step::Transfer { to, .. } => Ok(observation.servers.transfer(*to).await?),
@@ -111,10 +111,9 @@ async fn provide_token_if_new(
 /// pod uses them.
 async fn keep_recorded_volumes(api: &Api, observation: &Observation) -> Result<(), StepError> {
     for (server, uid) in observation.observed.record.iter().flat_map(|record| &record.volumes) {
-        if let Some(claim) = observation
-            .volumes
-            .get(server)
-            .filter(|claim| is_unused(claim) && claim.uid().as_ref() == Some(uid))
+        if let Some(claim) = observation.volumes.get(server)
+            && is_unused(claim)
+            && claim.uid().as_ref() == Some(uid)
         {
             api.remove_owners(claim).await?;
         }
@@ -143,10 +142,8 @@ async fn check_new_templates(
         let recorded_template =
             observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
         if recorded_template.is_some_and(|recorded_template| recorded_template != template) {
-            match api
-                .dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template))
-                .await
-            {
+            let pod = objects.server_pod(*server, StartMode::Join(None), &[], template);
+            match api.dry_run(&pod).await {
                 // The quota still counts the pod that the new one will replace.
                 Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}
                 result => result?,
@@ -158,7 +155,7 @@ async fn check_new_templates(
 
 async fn delete_pod(api: &Api, observation: &Observation, server: Server) -> Result<(), StepError> {
     match observation.pods.get(&server) {
-        Some(pod) => api.delete(pod, true).await,
+        Some(pod) => api.delete_if_unchanged(pod).await,
         None => Ok(()),
     }
 }

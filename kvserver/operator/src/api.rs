@@ -11,6 +11,11 @@ use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::io;
 
+/// The status code for an object that does not exist.
+pub(crate) const NOT_FOUND: u16 = 404;
+/// The status code for a name that is taken, or an object that has changed since it was read.
+const CONFLICT: u16 = 409;
+
 /// Why a step failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
@@ -78,13 +83,13 @@ pub(crate) fn check_owner<K: Object>(
 /// Converts an error, and adds the remedy if retrying will not help.
 fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
     let action = format!("{verb} {} {name}", K::kind(&()));
-    match &error {
-        kube::Error::Api(status) => {
+    if let kube::Error::Api(status) = &error
+        && let Some(refusal) =
             StepRefusal::from_api(action.trim_end(), status.code, &status.message)
-        }
-        _ => None,
+    {
+        return StepError::Refused(refusal);
     }
-    .map_or(error.into(), StepError::Refused)
+    error.into()
 }
 
 impl Api {
@@ -128,23 +133,21 @@ impl Api {
         let Err(error) = self.typed_api().create(&PostParams::default(), object).await else {
             return Ok(());
         };
-        // Quotas are checked before names, so any refusal may concern an object that exists.
+
+        // Look for an existing object after any error, because quotas are checked before names.
         match (self.get::<K>(&name).await, object.labels().get(&cluster_key())) {
             (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
-            (Ok(_), _) if has_status(&error, 409) => Ok(()),
-            (Err(read_error), _) if has_status(&error, 409) => Err(read_error),
+            (Ok(_), _) if has_status(&error, CONFLICT) => Ok(()),
+            (Err(read_error), _) if has_status(&error, CONFLICT) => Err(read_error),
             _ => Err(to_step_error::<K>("create", &name, error)),
         }
     }
 
     /// Asks Kubernetes whether it would accept an object, apart from its name.
     pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        match self
-            .typed_api()
-            .create(&PostParams { dry_run: true, ..PostParams::default() }, object)
-            .await
-        {
-            Err(error) if !has_status(&error, 409) => {
+        let params = PostParams { dry_run: true, ..PostParams::default() };
+        match self.typed_api().create(&params, object).await {
+            Err(error) if !has_status(&error, CONFLICT) => {
                 Err(to_step_error::<K>("recreate", &object.name_any(), error))
             }
             _ => Ok(()),
@@ -154,7 +157,7 @@ impl Api {
     /// Replaces an object, unless it has been changed since it was read.
     pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, StepError> {
         match self.typed_api().replace(&object.name_any(), &PostParams::default(), object).await {
-            Err(error) if has_status(&error, 409) => {
+            Err(error) if has_status(&error, CONFLICT) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
             result => {
@@ -173,22 +176,27 @@ impl Api {
         result.map(drop).map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
     }
 
-    /// Deletes exactly this object. If `only_if_unchanged` is set, the object is deleted only if it
-    /// is unchanged.
-    pub(crate) async fn delete<K: Object>(
+    /// Deletes exactly this object, and not another one with the same name.
+    pub(crate) async fn delete<K: Object>(&self, object: &K) -> Result<(), StepError> {
+        self.delete_version(object, None).await
+    }
+
+    /// Deletes exactly this object, unless it has been changed since it was read.
+    pub(crate) async fn delete_if_unchanged<K: Object>(&self, object: &K) -> Result<(), StepError> {
+        self.delete_version(object, object.resource_version()).await
+    }
+
+    async fn delete_version<K: Object>(
         &self,
         object: &K,
-        only_if_unchanged: bool,
+        resource_version: Option<String>,
     ) -> Result<(), StepError> {
-        let preconditions = Preconditions {
-            uid: object.uid(),
-            resource_version: object.resource_version().filter(|_| only_if_unchanged),
-        };
+        let preconditions = Preconditions { uid: object.uid(), resource_version };
         let params =
             DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
-            Err(error) if !has_status(&error, 404) && !has_status(&error, 409) => {
+            Err(error) if !has_status(&error, NOT_FOUND) && !has_status(&error, CONFLICT) => {
                 Err(to_step_error::<K>("delete", &object.name_any(), error))
             }
             _ => Ok(()),

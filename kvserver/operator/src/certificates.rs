@@ -56,33 +56,14 @@ pub(crate) async fn prepare(
     let year = current_year();
     let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let contents = secret.data.get_or_insert_default();
-    // The initial members have no cluster to ask, and only servers that hold the authority's key
-    // can create tokens.
-    let can_enroll = |server: &Server| {
-        record.is_some_and(|record| {
-            *server > record.founders && record.templates.values().all(uses_tokens)
-        }) && uses_tokens(&objects.template())
-            && !contents.contains_key(&format!("{server}.pem"))
-    };
-    let servers = record.iter().flat_map(|record| record.volumes.keys().copied());
-    let (enrolled, servers): (BTreeSet<_>, _) = servers.partition(can_enroll);
-    objects.enrolled_servers = enrolled;
-    let holder = |server: Server| Holder {
-        name: server.to_string(),
-        server: true,
-        hosts: objects.hosts(server),
-    };
-    // `kv` is for applications. The operator is `root`, so that it keeps working when
-    // authentication is enabled.
-    let clients = ["kv", "root"].map(|name| Holder {
-        name: name.to_owned(),
-        server: false,
-        hosts: Vec::new(),
-    });
-    let holders: Vec<_> = clients.into_iter().chain(servers.into_iter().map(holder)).collect();
-    let has_certificate = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
-    let (existing, missing): (Vec<_>, Vec<_>) =
-        holders.iter().partition(|holder| has_certificate(holder));
+
+    // Find the certificates that are missing.
+    objects.enrolled_servers = enrolled_servers(objects, record, contents);
+    let (existing, missing): (Vec<_>, Vec<_>) = holders(objects, record)
+        .into_iter()
+        .partition(|holder| contents.contains_key(&format!("{}.pem", holder.name)));
+
+    // The annotations say in which year, and with which host names, the others were issued.
     let expected_annotations = [
         (format!("{GROUP}/year"), year.to_string()),
         (format!("{GROUP}/names"), NAMES_VERSION.to_owned()),
@@ -94,6 +75,7 @@ pub(crate) async fn prepare(
         return open(cached, &secret);
     }
 
+    // Issue the certificates in a temporary directory, which also holds the authority's key.
     let folder = temp_dir()?;
     let path = folder.path();
     let new_authority = || make(path, &[], year).and_then(|_| read(path));
@@ -101,17 +83,60 @@ pub(crate) async fn prepare(
     let authority = authority.data.unwrap_or_default();
     write(path, &authority)?;
     write(path, contents)?;
-    let clone_all = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
     if needs_renewal {
-        renew(path, &clone_all(existing), year).map_err(StepError::from_certificate_io)?;
+        renew(path, &existing, year).map_err(StepError::from_certificate_io)?;
     }
-    make(path, &clone_all(missing), year).map_err(StepError::from_certificate_io)?;
+    make(path, &missing, year).map_err(StepError::from_certificate_io)?;
+
+    // Store everything except that key. If another operator has changed the secret, this fails and
+    // is retried.
     *contents = read(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
     annotations.extend(expected_annotations);
-    // If another operator has changed the secret, this fails and is retried.
     let secret = api.replace(&secret).await?;
     open(None, &secret)
+}
+
+/// Returns the servers that join with a token instead of a certificate from the secret.
+fn enrolled_servers(
+    objects: &Objects<'_>,
+    record: Option<&Record>,
+    contents: &SecretData,
+) -> BTreeSet<Server> {
+    // Only servers that hold the authority's key can create tokens.
+    let Some(record) = record else { return BTreeSet::new() };
+    if !record.templates.values().all(uses_tokens) || !uses_tokens(&objects.template()) {
+        return BTreeSet::new();
+    }
+
+    // The initial members have no cluster to ask.
+    let servers = record.volumes.keys().copied();
+    servers
+        .filter(|server| {
+            *server > record.founders && !contents.contains_key(&format!("{server}.pem"))
+        })
+        .collect()
+}
+
+/// Returns the clients and servers that need a certificate in the secret.
+fn holders(objects: &Objects<'_>, record: Option<&Record>) -> Vec<Holder> {
+    // `kv` is for applications. The operator is `root`, so that it keeps working when
+    // authentication is enabled.
+    let mut holders = Vec::new();
+    for name in ["kv", "root"] {
+        holders.push(Holder { name: name.to_owned(), server: false, hosts: Vec::new() });
+    }
+
+    for &server in record.iter().flat_map(|record| record.volumes.keys()) {
+        if !objects.enrolled_servers.contains(&server) {
+            holders.push(Holder {
+                name: server.to_string(),
+                server: true,
+                hosts: objects.hosts(server),
+            });
+        }
+    }
+    holders
 }
 
 /// Ensures that the secret holds a recent join token for this server.
@@ -132,6 +157,8 @@ pub(crate) async fn provide_token(
     {
         return Ok(());
     }
+
+    // Replace any earlier token, whichever server it was for.
     let token = servers.join_token(TOKEN_LIFETIME).await?;
     contents.retain(|file, _| !file.ends_with(".token"));
     contents.insert(token_key(server), ByteString(token.to_text().into_bytes()));
@@ -149,6 +176,7 @@ async fn get_or_create(
     let name = &format!("{}-{suffix}", objects.name());
     let metadata = objects.retained_metadata(name);
     if let Some(mut secret) = api.get::<Secret>(name).await? {
+        // A secret from version 0.1 may have no label, so recognize it by its files.
         let files: Vec<&str> =
             secret.data.iter().flatten().map(|(file, _)| file.as_str()).collect();
         let is_legacy =
@@ -160,6 +188,7 @@ async fn get_or_create(
         secret.labels_mut().insert(cluster_key(), objects.name());
         return api.replace(&secret).await;
     }
+
     let data = Some(contents().map_err(StepError::from_certificate_io)?);
     let secret = Secret { metadata, data, ..Secret::default() };
     api.create(&secret).await?;
@@ -168,6 +197,7 @@ async fn get_or_create(
     })
 }
 
+/// Loads the operator's own certificate from the secret, unless `cached` is from the same version.
 fn open(cached: Option<Certificates>, secret: &Secret) -> Result<Certificates, StepError> {
     let version = secret.metadata.resource_version.clone();
     if let Some(cached) = cached.filter(|cached| cached.version == version) {
@@ -193,18 +223,20 @@ fn temp_dir() -> Result<TempDir, StepError> {
 }
 
 fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
-    contents
-        .iter()
-        .try_for_each(|(name, text)| {
-            labrpc::private::create(&folder.join(name))?.write_all(&text.0)
-        })
-        .map_err(StepError::from_certificate_io)
+    for (name, ByteString(bytes)) in contents {
+        let mut file =
+            labrpc::private::create(&folder.join(name)).map_err(StepError::from_certificate_io)?;
+        file.write_all(bytes).map_err(StepError::from_certificate_io)?;
+    }
+    Ok(())
 }
 
 fn read(folder: &Path) -> io::Result<SecretData> {
-    let files = fs::read_dir(folder)?.map(|file| {
+    let mut contents = SecretData::new();
+    for file in fs::read_dir(folder)? {
         let file = file?;
-        Ok((file.file_name().to_string_lossy().into_owned(), ByteString(fs::read(file.path())?)))
-    });
-    files.collect()
+        let name = file.file_name().to_string_lossy().into_owned();
+        contents.insert(name, ByteString(fs::read(file.path())?));
+    }
+    Ok(contents)
 }

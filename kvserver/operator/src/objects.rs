@@ -19,6 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The port for servers and clients.
 pub(crate) const PORT: u16 = 7001;
+/// The port of the HTTP API.
+const HTTP_PORT: u16 = 8080;
+/// The port for health checks, which needs no certificate.
+const HEALTH_PORT: u16 = 8090;
 /// The port for etcd clients, if enabled.
 const ETCD_PORT: u16 = 2379;
 /// The user ID that the image runs as, which owns the volumes.
@@ -241,33 +245,31 @@ impl<'a> Objects<'a> {
     /// Returns the services: one that gives each server a host name, one that routes HTTP requests
     /// to the servers that are ready, and one for etcd clients if enabled.
     pub(crate) fn services(&self) -> Vec<Service> {
-        let service = |name: String, extra_spec: Value| {
-            let mut service = json!({
-                "metadata": { "name": name, "labels": self.labels(None), "ownerReferences": self.owner() },
-                "spec": {
-                    "selector": { cluster_key(): self.name(), role_key(): "server" },
-                    "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": 8080 }],
-                },
-            });
-            let Value::Object(extra_spec) = extra_spec else { return from_json(service) };
-            for (key, value) in extra_spec {
-                service["spec"][key] = value;
-            }
-            from_json(service)
-        };
-        let mut services = vec![
-            // The servers contact each other before they are ready.
-            service(
-                self.subdomain.clone(),
-                json!({ "clusterIP": "None", "publishNotReadyAddresses": true }),
-            ),
-            service(format!("{}-http", self.name()), json!({})),
-        ];
+        // The servers contact each other before they are ready.
+        let mut peers = self.service(&self.subdomain);
+        peers["spec"]["clusterIP"] = "None".into();
+        peers["spec"]["publishNotReadyAddresses"] = true.into();
+
+        let http = self.service(&format!("{}-http", self.name()));
+        let mut services = vec![from_json(peers), from_json(http)];
+
         if self.resource.spec.etcd {
-            let ports = json!([{ "name": "etcd", "port": ETCD_PORT }]);
-            services.push(service(format!("{}-etcd", self.name()), json!({ "ports": ports })));
+            let mut etcd = self.service(&format!("{}-etcd", self.name()));
+            etcd["spec"]["ports"] = json!([{ "name": "etcd", "port": ETCD_PORT }]);
+            services.push(from_json(etcd));
         }
         services
+    }
+
+    /// Returns a service for the cluster and HTTP ports of all servers.
+    fn service(&self, name: &str) -> Value {
+        json!({
+            "metadata": { "name": name, "labels": self.labels(None), "ownerReferences": self.owner() },
+            "spec": {
+                "selector": { cluster_key(): self.name(), role_key(): "server" },
+                "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": HTTP_PORT }],
+            },
+        })
     }
 
     /// Returns the disruption budget, which allows only one server at a time to be evicted.
@@ -285,25 +287,16 @@ impl<'a> Objects<'a> {
     pub(crate) fn hosts(&self, server: Server) -> Vec<String> {
         let name = self.name();
         let namespace = self.resource.namespace().unwrap_or_default();
-        let qualified_names = |host: String| {
-            let namespaced_host = format!("{host}.{namespace}");
-            [
-                format!("{namespaced_host}.svc.cluster.local"),
-                format!("{namespaced_host}.svc"),
-                namespaced_host,
-                host,
-            ]
-        };
-        let hosts = [
-            format!("{name}-http"),
-            format!("{name}-etcd"),
-            format!("{server}.{}", self.subdomain),
-        ];
-        ["localhost", "127.0.0.1"]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(hosts.into_iter().flat_map(qualified_names))
-            .collect()
+        let mut hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
+        for host in
+            [format!("{name}-http"), format!("{name}-etcd"), format!("{server}.{}", self.subdomain)]
+        {
+            hosts.push(format!("{host}.{namespace}.svc.cluster.local"));
+            hosts.push(format!("{host}.{namespace}.svc"));
+            hosts.push(format!("{host}.{namespace}"));
+            hosts.push(host);
+        }
+        hosts
     }
 
     /// Returns a server's address, which is independent of its pod's IP address.

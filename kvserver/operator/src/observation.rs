@@ -69,6 +69,38 @@ fn parse_record(
     })
 }
 
+/// The pods that run to completion. The fields are those of [`Observation`].
+struct TaskPods {
+    backups: [Option<Pod>; 2],
+    image_check: Option<Pod>,
+    recovery: Option<Pod>,
+    finished_tasks: Vec<Pod>,
+}
+
+impl TaskPods {
+    /// Finds the pod of each current task by its name. Any other task pod is no longer needed.
+    fn find(pods: &[Pod], objects: &Objects<'_>, record: Option<&Record>) -> TaskPods {
+        let find_pod = |name: &str| pods.iter().find(|pod| pod.name_any() == name).cloned();
+        let backups = BACKUP_COMMANDS.map(|command| find_pod(&objects.task_name(command)));
+        let image_check = find_pod(&objects.image_check_name());
+        let recovery = record.and_then(|record| {
+            let recovery = record.recovery.filter(|recovery| !recovery.done)?;
+            find_pod(&objects.recovery_name(recovery.server, record.last_id))
+        });
+
+        let current = backups.iter().flatten().chain(&image_check).chain(&recovery);
+        let current_names: Vec<String> = current.map(ResourceExt::name_any).collect();
+        let mut finished_tasks = Vec::new();
+        for pod in pods {
+            let is_task = pod.labels().get(&role_key()).is_some_and(|role| role == "task");
+            if is_task && !current_names.contains(&pod.name_any()) {
+                finished_tasks.push(pod.clone());
+            }
+        }
+        TaskPods { backups, image_check, recovery, finished_tasks }
+    }
+}
+
 impl Observation {
     pub(crate) async fn collect(
         api: &Api,
@@ -77,28 +109,19 @@ impl Observation {
         cached_certificates: &mut Option<Certificates>,
     ) -> Result<Observation, StepError> {
         let record = parse_record(map.as_ref(), objects)?;
+
+        // Read the volumes and the pods from Kubernetes.
         let claims: Vec<PersistentVolumeClaim> = api.list(&objects.selector()).await?;
         let backup_volume =
             claims.iter().find(|claim| claim.name_any() == objects.backup_volume_name()).cloned();
         let volumes = by_server(claims);
         let all_pods: Vec<Pod> = api.list(&objects.selector()).await?;
-        let find_pod = |name: &str| all_pods.iter().find(|pod| pod.name_any() == name).cloned();
-        let backups = BACKUP_COMMANDS.map(|command| find_pod(&objects.task_name(command)));
-        let image_check = find_pod(&objects.image_check_name());
-        let recovery = record.as_ref().and_then(|record| {
-            let recovery = record.recovery.filter(|recovery| !recovery.done)?;
-            find_pod(&objects.recovery_name(recovery.server, record.last_id))
-        });
+        let TaskPods { backups, image_check, recovery, finished_tasks } =
+            TaskPods::find(&all_pods, objects, record.as_ref());
         let recovered = recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
-        let needed_tasks = [&backups[0], &backups[1], &image_check, &recovery]
-            .map(|pod| pod.as_ref().map(ResourceExt::name_any));
-        let is_finished_task = |pod: &&Pod| {
-            pod.labels().get(&role_key()).is_some_and(|role| role == "task")
-                && !needed_tasks.contains(&Some(pod.name_any()))
-        };
-        let finished_tasks = all_pods.iter().filter(is_finished_task).cloned().collect();
         let pods = by_server(all_pods);
 
+        // Ask the servers that are running for their status.
         let certificates =
             certificates::prepare(api, objects, record.as_ref(), cached_certificates.take())
                 .await?;
@@ -109,6 +132,7 @@ impl Observation {
             Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
         *cached_certificates = Some(certificates);
 
+        // Reduce all that to what the plan needs.
         let pod = |(server, pod): (&Server, &Pod)| {
             let is_server_ready = servers.statuses.get(server).is_some_and(|status| status.ready);
             (*server, observe_pod(pod, is_server_ready, objects))
@@ -146,15 +170,17 @@ impl Observation {
 
     /// Returns the first volume or pod that Kubernetes has accepted but cannot provide.
     pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<StepRefusal>, StepError> {
-        let backup_volume =
-            self.backup_volume.iter().filter(|_| self.observed.backup == Task::Running);
-        let claims = self.volumes.values().chain(backup_volume);
-        for claim in claims.filter(|claim| claim_phase(claim) == Some("Pending")) {
+        let mut claims: Vec<_> = self.volumes.values().collect();
+        if self.observed.backup == Task::Running {
+            claims.extend(&self.backup_volume);
+        }
+        for claim in claims.into_iter().filter(|claim| claim_phase(claim) == Some("Pending")) {
             let events = api.events(&claim.uid().unwrap_or_default()).await?;
             if let Some(refusal) = StepRefusal::from_claim_events(&claim.name_any(), &events) {
                 return Ok(Some(refusal));
             }
         }
+
         // A failed backup is retried with another command, and has a message of its own.
         let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
         let mut pods =

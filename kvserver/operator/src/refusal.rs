@@ -4,7 +4,7 @@
 //! text. An unknown text is still reported, with a general remedy.
 
 use crate::plan::Failure;
-use k8s_openapi::api::core::v1::{ContainerState, Event, Pod};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Event, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::fmt;
@@ -178,7 +178,7 @@ fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
 }
 
-/// Returns each container's name with its current and previous state.
+/// Returns the current and the previous state of each container that is not running, with its name.
 fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
     let containers = pod.status.iter().flat_map(|status| {
         status.init_container_statuses.iter().chain(&status.container_statuses).flatten()
@@ -197,34 +197,59 @@ fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> 
 /// Returns the program that the container runtime did not find. Containers are named after their
 /// programs.
 fn missing_program(pod: &Pod) -> Option<&str> {
-    container_states(pod).find_map(|(program, state)| {
+    for (program, state) in container_states(pod) {
         let text = state.terminated.as_ref().and_then(|termination| termination.message.as_ref());
-        let text = text.or_else(|| state.waiting.as_ref()?.message.as_ref())?;
-        (text.contains("executable file") && text.contains("not found")).then_some(program)
-    })
+        let text = text.or_else(|| state.waiting.as_ref()?.message.as_ref());
+        if text.is_some_and(|text| text.contains("executable file") && text.contains("not found")) {
+            return Some(program);
+        }
+    }
+    None
+}
+
+/// Whether a container is waiting for an image that cannot be pulled.
+fn cannot_pull(state: &ContainerState) -> bool {
+    let reason = state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref());
+    matches!(
+        reason,
+        Some("ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName")
+    )
+}
+
+/// Returns how a container's program ended, if it has failed.
+fn failed_exit(state: &ContainerState) -> Option<&ContainerStateTerminated> {
+    state.terminated.as_ref().filter(|termination| termination.exit_code != 0)
+}
+
+/// Returns why a container's program has failed, preferably in its own words.
+fn exit_reason(state: &ContainerState) -> Option<&str> {
+    let termination = failed_exit(state)?;
+    let reason = termination.reason.as_deref();
+    // The output of a program that was killed does not say why.
+    if reason == Some("OOMKilled") {
+        return reason;
+    }
+    termination.message.as_deref().or(reason)
+}
+
+fn waiting_reason(state: &ContainerState) -> Option<&str> {
+    let waiting = state.waiting.as_ref()?;
+    waiting.message.as_deref().or(waiting.reason.as_deref())
 }
 
 /// Returns why a pod does not run, unless it is merely starting.
 pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
-    let pull_errors = ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
-    let cannot_pull = |state: &ContainerState| {
-        state
-            .waiting
-            .as_ref()
-            .and_then(|waiting| waiting.reason.as_deref())
-            .is_some_and(|reason| pull_errors.contains(&reason))
-    };
     if missing_program(pod).is_some() || container_states(pod).any(|(_, state)| cannot_pull(state))
     {
         Some(Failure::Image)
     } else if pod.metadata.deletion_timestamp.is_some() {
         None
-    } else if container_states(pod).any(|(_, state)| {
-        state.terminated.as_ref().is_some_and(|termination| termination.exit_code != 0)
-    }) {
+    } else if container_states(pod).any(|(_, state)| failed_exit(state).is_some()) {
         Some(Failure::Crash)
+    } else if scheduling_problem(pod).is_some() {
+        Some(Failure::Placement)
     } else {
-        scheduling_problem(pod).map(|_| Failure::Placement)
+        None
     }
 }
 
@@ -255,22 +280,14 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
              delete node {node}"
         ));
     }
-    let exit_reason = container_states(pod).find_map(|(_, state)| {
-        let termination =
-            state.terminated.as_ref().filter(|termination| termination.exit_code != 0)?;
-        // The output of a program that was killed does not say why.
-        termination
-            .reason
-            .as_deref()
-            .filter(|reason| *reason == "OOMKilled")
-            .or(termination.message.as_deref())
-            .or(termination.reason.as_deref())
-    });
-    let waiting = container_states(pod).find_map(|(_, state)| {
-        let waiting = state.waiting.as_ref()?;
-        waiting.message.as_deref().or(waiting.reason.as_deref())
-    });
-    let lines = exit_reason.or(waiting).or_else(|| scheduling_problem(pod))?.trim().lines();
-    // A hint may follow the error.
-    Some(one_line(lines.clone().rfind(|line| line.starts_with("error")).or(lines.last())?))
+
+    let text = container_states(pod)
+        .find_map(|(_, state)| exit_reason(state))
+        .or_else(|| container_states(pod).find_map(|(_, state)| waiting_reason(state)))
+        .or_else(|| scheduling_problem(pod))?
+        .trim();
+
+    // Prefer the last error line to the last line, because a hint may follow the error.
+    let error_line = text.lines().rfind(|line| line.starts_with("error"));
+    Some(one_line(error_line.or(text.lines().last())?))
 }

@@ -102,18 +102,20 @@ impl Spec {
     /// Returns the reason, if any, why this operator does not support the cluster's mode.
     pub(crate) fn mode_error(&self) -> Option<String> {
         let mode = &self.mode;
-        match is_lesson_mode() {
-            false if mode != SAFE_MODE => Some(format!(
+        if !is_lesson_mode() && mode != SAFE_MODE {
+            return Some(format!(
                 "mode `{mode}` loses data, and this operator supports only `{SAFE_MODE}`. For a \
                  lesson, create a RaftLesson"
-            )),
-            true if !UNSAFE_MODES.contains(&&**mode) => Some(format!(
+            ));
+        }
+        if is_lesson_mode() && !UNSAFE_MODES.contains(&mode.as_str()) {
+            return Some(format!(
                 "mode `{mode}` is not supported for a lesson; expected {}. For other modes, create \
                  a RaftCluster",
                 UNSAFE_MODES.join(" or ")
-            )),
-            _ => None,
+            ));
         }
+        None
     }
 }
 

@@ -1,7 +1,7 @@
 //! Manages all clusters concurrently, each in its own task.
 
 use crate::act::execute_step;
-use crate::api::{Api, StepError, has_status};
+use crate::api::{Api, NOT_FOUND, StepError, has_status};
 use crate::certificates::Certificates;
 use crate::objects::Objects;
 use crate::observation::{Observation, read_record};
@@ -9,12 +9,12 @@ use crate::plan::{DesiredState, Step, plan};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
-use crate::status::publish;
+use crate::status::{Round, publish};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
 use raftlab_types::Server;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
@@ -26,6 +26,8 @@ const STABLE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the plan continues without a pod that Kubernetes has refused. Longer than any interval
 /// between rounds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// A refusal that has not been repeated for this long concerns a pod that is no longer needed.
+const REFUSAL_LIFETIME: Duration = RETRY_INTERVAL.saturating_mul(3);
 
 /// Manages all clusters in the namespace. Must be called inside a `LocalSet`.
 ///
@@ -45,7 +47,7 @@ pub async fn run(api: Api) -> Result<(), StepError> {
                         .or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
                 }
             }
-            Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {
+            Err(StepError::Kubernetes(error)) if has_status(&error, NOT_FOUND) => {
                 let message = format!("{error}. Apply all of the operator's manifests");
                 return Err(StepError::Refused(StepRefusal::general(message)));
             }
@@ -65,8 +67,42 @@ struct RoundState {
     generation: Option<i64>,
     /// The step that failed in the last round and has been reported.
     failed_step: Option<Step>,
-    /// The servers whose pods Kubernetes has refused, and when it last did.
-    refused_pods: BTreeMap<Server, (StepRefusal, Instant)>,
+    /// The servers whose pods Kubernetes has refused.
+    refused_pods: BTreeMap<Server, RefusedPod>,
+}
+
+struct RefusedPod {
+    refusal: StepRefusal,
+    /// When Kubernetes last refused it.
+    refused_at: Instant,
+}
+
+impl RoundState {
+    /// Forgets the refusals of pods that exist by now or are no longer needed.
+    fn expire_refusals(&mut self, observation: &Observation) {
+        self.refused_pods.retain(|server, pod| {
+            !observation.pods.contains_key(server) && pod.refused_at.elapsed() < REFUSAL_LIFETIME
+        });
+    }
+
+    /// Returns the servers whose pods are not due for another attempt yet.
+    fn recently_refused(&self) -> BTreeSet<Server> {
+        let recent =
+            self.refused_pods.iter().filter(|(_, pod)| pod.refused_at.elapsed() < RETRY_INTERVAL);
+        recent.map(|(server, _)| *server).collect()
+    }
+
+    /// Returns whether a step repeats one that has failed and has already been reported. Forgets
+    /// the last round's failure, unless the step is for a refused pod.
+    fn take_retry(&mut self, step: &Step) -> bool {
+        if let Step::CreatePod(server, _) = step
+            && self.refused_pods.contains_key(server)
+        {
+            return true;
+        }
+        let failed_step = self.failed_step.take();
+        failed_step.as_ref() == Some(step)
+    }
 }
 
 /// Manages one cluster until its resource is deleted.
@@ -74,27 +110,38 @@ async fn manage(api: Api, name: String, uid: String) {
     let mut round_state = RoundState::default();
     let mut last_error = String::new();
     loop {
-        let delay = match api.get::<RaftCluster>(&name).await {
+        let result = match api.get::<RaftCluster>(&name).await {
             Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
-                match run_round(&api, &mut cluster, &mut round_state).await {
-                    Err(StepError::Refused(error)) => {
-                        let message = (NO_STEP, error.message.clone());
-                        publish(&api, &mut cluster, None, message, Some(&error))
-                            .await
-                            .map(|()| STABLE_INTERVAL)
-                    }
-                    other => other,
-                }
+                run_round_or_report(&api, &mut cluster, &mut round_state).await
             }
+            // The resource is gone, or another one has taken its name.
             Ok(_) => return,
             Err(error) => Err(error),
         };
-        let error = delay.as_ref().err().map(ToString::to_string).unwrap_or_default();
+
+        // Log an error once, not in every round.
+        let error = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
         if error != last_error && !error.is_empty() {
             tracing::warn!("{name}: {error}");
         }
         last_error = error;
-        sleep(delay.unwrap_or(STABLE_INTERVAL)).await;
+        sleep(result.unwrap_or(STABLE_INTERVAL)).await;
+    }
+}
+
+/// Like [`run_round`], but publishes a refusal in the status instead of returning it.
+async fn run_round_or_report(
+    api: &Api,
+    cluster: &mut RaftCluster,
+    round_state: &mut RoundState,
+) -> Result<Duration, StepError> {
+    match run_round(api, cluster, round_state).await {
+        Err(StepError::Refused(refusal)) => {
+            let message = (NO_STEP, refusal.message.clone());
+            publish(api, cluster, None, message, Some(&refusal)).await?;
+            Ok(STABLE_INTERVAL)
+        }
+        result => result,
     }
 }
 
@@ -134,14 +181,16 @@ async fn create_services(
             }
         }
     }
+
     // Kubernetes 1.20 and earlier do not have this version of disruption budgets.
     match api.list::<PodDisruptionBudget>(&objects.selector()).await {
         Ok(budgets) if budgets.is_empty() => {
             results.push(api.create(&objects.disruption_budget()).await)
         }
-        Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {}
+        Err(StepError::Kubernetes(error)) if has_status(&error, NOT_FOUND) => {}
         result => results.push(result.map(drop)),
     }
+
     match results.into_iter().collect() {
         Ok(()) => Ok(None),
         Err(StepError::Refused(refusal)) => Ok(Some(refusal)),
@@ -155,18 +204,22 @@ async fn clean_up_tasks(
     objects: &Objects<'_>,
     observation: &Observation,
 ) -> Result<(), StepError> {
-    let outdated = observation.backup_volume.as_ref().filter(|claim| objects.is_outdated(claim));
-    for pod in observation
-        .finished_tasks
-        .iter()
-        .chain(observation.backups.iter().flatten().filter(|_| outdated.is_some()))
+    for pod in &observation.finished_tasks {
+        api.delete(pod).await?;
+    }
+
+    if let Some(claim) = &observation.backup_volume
+        && objects.is_outdated(claim)
     {
-        api.delete(pod, false).await?;
+        // The pods that wait for the volume would keep it from being deleted.
+        for pod in observation.backups.iter().flatten() {
+            api.delete(pod).await?;
+        }
+        if claim.metadata.deletion_timestamp.is_none() {
+            api.delete_if_unchanged(claim).await?;
+        }
     }
-    match outdated {
-        Some(claim) if claim.metadata.deletion_timestamp.is_none() => api.delete(claim, true).await,
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 /// Runs one round: observes the cluster, selects a step and executes it. Returns the delay until
@@ -179,85 +232,101 @@ async fn run_round(
     let resource = cluster.clone();
     let mut objects = Objects::new(&resource);
     let desired_state = desired_state(cluster, &objects)?;
+
+    // Forget earlier failures if the user has changed the spec.
     if round_state.generation != cluster.metadata.generation {
-        (round_state.generation, round_state.failed_step) = (cluster.metadata.generation, None);
+        round_state.generation = cluster.metadata.generation;
+        round_state.failed_step = None;
         round_state.refused_pods.clear();
     }
+
+    // Observe the cluster, and maintain the objects that the plan does not deal with.
     let record = read_record(api, &mut objects).await?;
     let service_refusal = create_services(api, &objects, record.is_none()).await?;
     let mut observation =
         Observation::collect(api, &mut objects, record, &mut round_state.certificates).await?;
     clean_up_tasks(api, &objects, &observation).await?;
+    round_state.expire_refusals(&observation);
+    observation.observed.refused_pods = round_state.recently_refused();
 
-    // A refusal that has not been repeated concerns a pod that is no longer needed.
-    round_state.refused_pods.retain(|server, (_, refused_at)| {
-        !observation.pods.contains_key(server) && refused_at.elapsed() < 3 * RETRY_INTERVAL
-    });
-    let recent_refusals = round_state
-        .refused_pods
-        .iter()
-        .filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
-    observation.observed.refused_pods = recent_refusals.map(|(server, _)| *server).collect();
+    // Select the step, and the most important problem to report with it.
     let step = plan(&observation.observed, &desired_state);
-    let refusal = match (&step, round_state.refused_pods.values().next()) {
-        (Step::Stop(problem), _) => Some(explain_problem(problem, &observation)),
-        (_, Some((refusal, _))) => Some(refusal.clone()),
-        _ => observation.find_refusal(api).await?.or(service_refusal),
+    let refusal = if let Step::Stop(problem) = &step {
+        Some(explain_problem(problem, &observation))
+    } else if let Some(pod) = round_state.refused_pods.values().next() {
+        Some(pod.refusal.clone())
+    } else {
+        observation.find_refusal(api).await?.or(service_refusal)
     };
-    execute_and_report(api, cluster, &objects, (&observation, &step), refusal, round_state).await
+
+    let round = Round { observation: &observation, step: &step };
+    execute_and_report(api, cluster, &objects, round, refusal, round_state).await
 }
 
-/// Executes a step and reports it, together with a problem that is already known.
+/// Executes a step and reports it, together with a problem that is already known. Returns the delay
+/// until the next round.
 async fn execute_and_report(
     api: &Api,
     cluster: &mut RaftCluster,
     objects: &Objects<'_>,
-    round @ (observation, step): (&Observation, &Step),
+    round: Round<'_>,
     refusal: Option<StepRefusal>,
     round_state: &mut RoundState,
 ) -> Result<Duration, StepError> {
+    let Round { observation, step } = round;
     let mut messages = messages_before(step, observation);
     let (name, text) = messages
         .last()
         .cloned()
         .unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
-    let is_idle = matches!(step, Step::Wait(_) | Step::Stop(_) | Step::Done);
-    let is_retry = match step {
-        Step::CreatePod(server, _) if round_state.refused_pods.contains_key(server) => true,
-        _ => round_state.failed_step.take().as_ref() == Some(step),
-    };
+
+    // Announce the step, unless it is a retry. While waiting, report the known problem instead.
     if let (Some(refusal), Step::Wait(_)) = (&refusal, step) {
         messages = vec![(name, refusal.message.clone())];
     }
-    for message in messages.into_iter().filter(|_| !is_retry) {
-        publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
-    }
-    let (text, refusal) = match execute_step(api, objects, observation, step).await {
-        Ok(()) => {
-            for message in messages_after(step) {
-                publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
-            }
-            if let Step::Write(_) = step {
-                // The server may have a new template.
-                round_state.refused_pods.clear();
-            }
-            let is_stable = *step == Step::Done || is_idle && refusal.is_some();
-            return Ok(if is_stable { STABLE_INTERVAL } else { ACTIVE_INTERVAL });
+    let is_retry = round_state.take_retry(step);
+    if !is_retry {
+        for message in messages {
+            publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
         }
+    }
+
+    let Err(error) = execute_step(api, objects, observation, step).await else {
+        for message in messages_after(step) {
+            publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
+        }
+        if let Step::Write(_) = step {
+            // Try the refused pods again, because their servers may have new templates.
+            round_state.refused_pods.clear();
+        }
+        return Ok(delay_after(step, refusal.as_ref()));
+    };
+
+    // The step has failed. Decide what to report.
+    let (text, refusal) = match (error, step) {
         // These errors are expected while a new server is joining, so do not report them.
-        Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {
+        (StepError::Transient(_), Step::Join(..) | Step::Write(_)) => return Ok(ACTIVE_INTERVAL),
+        // The next round reports a refused pod, and goes on with the other servers.
+        (StepError::Refused(refusal), Step::CreatePod(server, _)) => {
+            round_state
+                .refused_pods
+                .insert(*server, RefusedPod { refusal, refused_at: Instant::now() });
             return Ok(ACTIVE_INTERVAL);
         }
-        Err(StepError::Refused(error)) => {
-            if let Step::CreatePod(server, _) = step {
-                round_state.refused_pods.insert(*server, (error, Instant::now()));
-                return Ok(ACTIVE_INTERVAL);
-            }
-            (error.message.clone(), Some(error))
-        }
-        Err(error) => (format!("{text}. Cannot proceed yet: {error}"), refusal),
+        (StepError::Refused(refusal), _) => (refusal.message.clone(), Some(refusal)),
+        (error, _) => (format!("{text}. Cannot proceed yet: {error}"), refusal),
     };
     publish(api, cluster, Some(round), (name, text), refusal.as_ref()).await?;
     round_state.failed_step = Some(step.clone());
     Ok(STABLE_INTERVAL)
+}
+
+/// Returns the delay after a successful step. It is long if the cluster is up to date, or if only a
+/// user can end the wait.
+fn delay_after(step: &Step, refusal: Option<&StepRefusal>) -> Duration {
+    match step {
+        Step::Done => STABLE_INTERVAL,
+        Step::Wait(_) | Step::Stop(_) if refusal.is_some() => STABLE_INTERVAL,
+        _ => ACTIVE_INTERVAL,
+    }
 }

@@ -41,10 +41,16 @@ impl Servers {
         } else {
             cluster.broadcast(&addresses, async |node| node.status(context()).await).await
         };
-        let statuses =
-            responses.into_iter().filter_map(|(server, response)| Some((server, response.ok()?)));
-        // The address may now belong to another pod.
-        let statuses = statuses.filter(|(server, status)| status.server == *server).collect();
+
+        let mut statuses = BTreeMap::new();
+        for (server, response) in responses {
+            // Check who has responded, because the address may now belong to another pod.
+            if let Ok(status) = response
+                && status.server == server
+            {
+                statuses.insert(server, status);
+            }
+        }
         Servers { cluster, statuses }
     }
 
@@ -55,25 +61,29 @@ impl Servers {
         let participants = self.statuses.values().filter(|status| !status.removed);
         let latest_status = participants
             .max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
-        let members = |votes: bool| -> BTreeSet<Server> {
-            let members = latest_status.members.iter().filter(|member| member.votes == votes);
-            members.map(|member| member.server).collect()
-        };
-        let voters = members(true);
-        let is_following = |voter: &&Server| {
-            let status = self.statuses.get(voter);
-            status.is_some_and(|status| {
-                status.leader == Some(latest_status.server) && status.term == latest_status.term
-            })
-        };
-        let has_majority = latest_status.role == Role::Leader
-            && voters.iter().filter(is_following).count() * 2 > voters.len();
-        Some(ClusterState {
-            leader: has_majority.then_some(latest_status.server),
-            learners: members(false),
-            voters,
-            changing: latest_status.changing,
-        })
+
+        let mut voters = BTreeSet::new();
+        let mut learners = BTreeSet::new();
+        for member in &latest_status.members {
+            if member.votes {
+                voters.insert(member.server);
+            } else {
+                learners.insert(member.server);
+            }
+        }
+
+        let is_leader = latest_status.role == Role::Leader
+            && self.is_followed_by_majority(latest_status, &voters);
+        let leader = if is_leader { Some(latest_status.server) } else { None };
+        Some(ClusterState { leader, voters, learners, changing: latest_status.changing })
+    }
+
+    /// Whether a majority of the voters name this server as the leader of its term.
+    fn is_followed_by_majority(&self, leader: &NodeStatus, voters: &BTreeSet<Server>) -> bool {
+        let statuses = voters.iter().filter_map(|voter| self.statuses.get(voter));
+        let followers = statuses
+            .filter(|status| status.leader == Some(leader.server) && status.term == leader.term);
+        followers.count() * 2 > voters.len()
     }
 
     pub(crate) async fn transfer(&self, to: Server) -> Result<(), StepError> {

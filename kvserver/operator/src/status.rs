@@ -7,18 +7,24 @@ use crate::plan::{Stage, Step};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage};
 use crate::resource::{Condition, RaftCluster, SAFE_MODE, Status, is_lesson_mode};
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-/// Writes the status if it has changed, and emits an event for each new message. `round` is what
-/// the operator has observed and decided; without it, the status keeps what it says about the
-/// servers.
+/// What the operator has observed and decided in one round.
+#[derive(Clone, Copy)]
+pub(crate) struct Round<'a> {
+    pub(crate) observation: &'a Observation,
+    pub(crate) step: &'a Step,
+}
+
+/// Writes the status if it has changed, and emits an event for each new message. Without `round`,
+/// the status keeps what it says about the servers.
 pub(crate) async fn publish(
     api: &Api,
     resource: &mut RaftCluster,
-    round: Option<(&Observation, &Step)>,
+    round: Option<Round<'_>>,
     (step, message): StepMessage,
     refusal: Option<&StepRefusal>,
 ) -> Result<(), StepError> {
@@ -31,7 +37,7 @@ pub(crate) async fn publish(
         message,
         ..old.clone()
     };
-    if let Some((observation, step)) = round {
+    if let Some(Round { observation, step }) = round {
         describe_servers(&mut status, observation, step);
     }
     if status.leader.is_empty() {
@@ -106,28 +112,32 @@ fn size_warning(size: u8) -> Option<String> {
 
 /// Lists the objects that would remain if the resource were deleted now.
 fn retained_objects(observation: &Observation) -> Vec<String> {
-    let recorded_uid = |server| observation.observed.record.as_ref()?.volumes.get(server);
-    let volumes = observation.volumes.iter().map(|(server, claim)| {
-        let purpose = if recorded_uid(server) == claim.uid().as_ref() {
+    let is_retained = |claim: &PersistentVolumeClaim| {
+        claim.metadata.deletion_timestamp.is_none() && !is_unused(claim)
+    };
+    let mut objects = Vec::new();
+
+    for (server, claim) in observation.volumes.iter().filter(|(_, claim)| is_retained(claim)) {
+        let record = observation.observed.record.as_ref();
+        let recorded_uid = record.and_then(|record| record.volumes.get(server));
+        let purpose = if recorded_uid == claim.uid().as_ref() {
             format!("the data of {server}")
         } else {
             "no longer used, but may hold data. Delete it when you do not need it".to_owned()
         };
-        (claim, purpose)
-    });
-    let volumes =
-        volumes.chain(observation.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
-    let remaining = volumes
-        .filter(|(claim, _)| claim.metadata.deletion_timestamp.is_none() && !is_unused(claim));
+        objects.push(format!("persistentvolumeclaim/{}: {purpose}", claim.name_any()));
+    }
+    if let Some(claim) = &observation.backup_volume
+        && is_retained(claim)
+    {
+        objects.push(format!("persistentvolumeclaim/{}: backups", claim.name_any()));
+    }
+
     let name = &observation.name;
-    remaining
-        .map(|(claim, purpose)| format!("persistentvolumeclaim/{}: {purpose}", claim.name_any()))
-        .chain([
-            format!("configmap/{name}-record: which volume belongs to which server"),
-            format!("secret/{name}-certificates: the certificates of servers and clients"),
-            format!("secret/{name}-authority: the certificate authority"),
-        ])
-        .collect()
+    objects.push(format!("configmap/{name}-record: which volume belongs to which server"));
+    objects.push(format!("secret/{name}-certificates: the certificates of servers and clients"));
+    objects.push(format!("secret/{name}-authority: the certificate authority"));
+    objects
 }
 
 fn condition(old: &Status, kind: &str, is_true: bool, reason: &str, message: &str) -> Condition {

@@ -1,8 +1,8 @@
 //! The pods of a cluster: its servers, and tasks that run to completion.
 
 use super::{
-    CERTIFICATES_DIR, ETCD_PORT, Objects, PORT, USER_ID, from_json, join_template, program,
-    role_key, template_key, token_key, uses_tokens,
+    CERTIFICATES_DIR, ETCD_PORT, HEALTH_PORT, HTTP_PORT, Objects, PORT, USER_ID, from_json,
+    join_template, program, role_key, template_key, token_key, uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
@@ -13,8 +13,24 @@ use serde_json::{Value, json};
 /// authority.
 const AUTHORITY_DIR: &str = "/authority";
 
+/// An environment variable and its value.
+type Setting = (&'static str, String);
+
 fn push(list: &mut Value, item: Value) {
     list.as_array_mut().expect("every pod has this list").push(item);
+}
+
+/// Declares the ports of a server's container, and its health checks.
+fn add_ports_and_probes(container: &mut Value) {
+    container["ports"] = json!([
+        { "name": "cluster", "containerPort": PORT },
+        { "name": "http", "containerPort": HTTP_PORT },
+        { "name": "health", "containerPort": HEALTH_PORT },
+    ]);
+    container["livenessProbe"] =
+        json!({ "httpGet": { "path": "/livez", "port": "health" }, "timeoutSeconds": 5 });
+    container["readinessProbe"] =
+        json!({ "httpGet": { "path": "/readyz", "port": "health" }, "periodSeconds": 2 });
 }
 
 impl Objects<'_> {
@@ -27,47 +43,24 @@ impl Objects<'_> {
         template: &Template,
     ) -> Pod {
         let template_json = join_template(template);
-        let format_members = |servers: &mut dyn Iterator<Item = Server>| {
-            servers
-                .map(|server| format!("{server}={}", self.address(server)))
-                .collect::<Vec<_>>()
-                .join(",")
-        };
+        let is_enrolled = self.enrolled_servers.contains(&server);
+        let mounts_authority = uses_tokens(template) && !is_enrolled;
+
         let mut settings = vec![
             ("KVSERVER_ID", server.to_string()),
             ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
             ("KVSERVER_CLUSTER_LISTEN", format!("0.0.0.0:{PORT}")),
-            ("KVSERVER_API_LISTEN", "0.0.0.0:8080".to_owned()),
-            ("KVSERVER_HEALTH_LISTEN", "0.0.0.0:8090".to_owned()),
+            ("KVSERVER_API_LISTEN", format!("0.0.0.0:{HTTP_PORT}")),
+            ("KVSERVER_HEALTH_LISTEN", format!("0.0.0.0:{HEALTH_PORT}")),
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
-        let is_enrolled = self.enrolled_servers.contains(&server);
-        let mounts_authority = uses_tokens(template) && !is_enrolled;
         settings.extend(self.security_settings(server, mounts_authority));
         if template_json["etcd"] == true {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
-        match start {
-            StartMode::Bootstrap(last_founder) => settings.push((
-                "KVSERVER_CLUSTER_NODES",
-                format_members(&mut (1..=last_founder.0).map(Server)),
-            )),
-            StartMode::Join(replaces) => {
-                if !is_enrolled {
-                    settings.push((
-                        "KVSERVER_CLUSTER_NODES",
-                        format_members(&mut [server].into_iter()),
-                    ));
-                }
-                let others = members.iter().filter(|member| **member != server);
-                let others: Vec<_> = others.map(|member| self.address(*member)).collect();
-                settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
-                settings.extend(
-                    replaces.map(|replaced| ("KVSERVER_CLUSTER_REPLACE", replaced.to_string())),
-                );
-            }
-        }
+        settings.extend(self.membership_settings(server, start, members));
+
         let mut pod = self.pod(
             self.server_name(server),
             Some(server),
@@ -78,11 +71,60 @@ impl Objects<'_> {
         );
         pod["metadata"]["annotations"] = json!({ template_key(): template_json.to_string() });
         pod["metadata"]["labels"][role_key()] = "server".into();
+
         let spec = &mut pod["spec"];
         spec["restartPolicy"] = "Always".into();
         spec["hostname"] = server.to_string().into();
         spec["subdomain"] = self.subdomain.clone().into();
-        // Avoid placing two servers on the same node or in the same zone.
+        spec["topologySpreadConstraints"] = self.spread_constraints();
+        if mounts_authority {
+            self.mount_authority(spec);
+        }
+
+        let container = &mut spec["containers"][0];
+        if is_enrolled {
+            push(&mut container["env"], self.token_variable(server));
+        }
+        add_ports_and_probes(container);
+        from_json(pod)
+    }
+
+    /// Returns the settings that tell a server how to create or join its cluster.
+    fn membership_settings(
+        &self,
+        server: Server,
+        start: StartMode,
+        members: &[Server],
+    ) -> Vec<Setting> {
+        let mut settings = Vec::new();
+        match start {
+            StartMode::Bootstrap(Server(last_founder)) => {
+                let founders: Vec<_> =
+                    (1..=last_founder).map(|id| self.node_entry(Server(id))).collect();
+                settings.push(("KVSERVER_CLUSTER_NODES", founders.join(",")));
+            }
+            StartMode::Join(replaces) => {
+                if !self.enrolled_servers.contains(&server) {
+                    settings.push(("KVSERVER_CLUSTER_NODES", self.node_entry(server)));
+                }
+                let others = members.iter().filter(|member| **member != server);
+                let others: Vec<_> = others.map(|member| self.address(*member)).collect();
+                settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
+                if let Some(replaced) = replaces {
+                    settings.push(("KVSERVER_CLUSTER_REPLACE", replaced.to_string()));
+                }
+            }
+        }
+        settings
+    }
+
+    /// Returns a server's entry in `KVSERVER_CLUSTER_NODES`.
+    fn node_entry(&self, server: Server) -> String {
+        format!("{server}={}", self.address(server))
+    }
+
+    /// Returns the constraints that avoid placing two servers on the same node or in the same zone.
+    fn spread_constraints(&self) -> Value {
         let constraints = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(|key| {
             json!({
                 "maxSkew": 1,
@@ -91,43 +133,28 @@ impl Objects<'_> {
                 "labelSelector": { "matchLabels": self.labels(None) },
             })
         });
-        spec["topologySpreadConstraints"] = json!(constraints);
-        if mounts_authority {
-            let secret_name =
-                json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
-            push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret_name }));
-            let mount = json!({ "name": "authority", "mountPath": AUTHORITY_DIR });
-            push(&mut spec["containers"][0]["volumeMounts"], mount);
-        }
-        let container = &mut spec["containers"][0];
-        if is_enrolled {
-            // Kubernetes reads the secret whenever the container starts. Once the server has
-            // joined, it needs no token.
-            let secret_name = format!("{}-certificates", self.name());
-            let source = json!({ "secretKeyRef": { "name": secret_name, "key": token_key(server), "optional": true } });
-            push(
-                &mut container["env"],
-                json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": source }),
-            );
-        }
-        container["ports"] = json!([
-            { "name": "cluster", "containerPort": PORT },
-            { "name": "http", "containerPort": 8080 },
-            { "name": "health", "containerPort": 8090 },
-        ]);
-        container["livenessProbe"] =
-            json!({ "httpGet": { "path": "/livez", "port": "health" }, "timeoutSeconds": 5 });
-        container["readinessProbe"] =
-            json!({ "httpGet": { "path": "/readyz", "port": "health" }, "periodSeconds": 2 });
-        from_json(pod)
+        json!(constraints)
+    }
+
+    /// Mounts the secret with the certificate authority's key in a pod.
+    fn mount_authority(&self, spec: &mut Value) {
+        let secret =
+            json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
+        push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret }));
+        let mount = json!({ "name": "authority", "mountPath": AUTHORITY_DIR });
+        push(&mut spec["containers"][0]["volumeMounts"], mount);
+    }
+
+    /// Returns the environment variable with a server's join token. It is optional: Kubernetes
+    /// reads the secret whenever the container starts, but a server that has joined needs no token.
+    fn token_variable(&self, server: Server) -> Value {
+        let secret_name = format!("{}-certificates", self.name());
+        let source = json!({ "name": secret_name, "key": token_key(server), "optional": true });
+        json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": { "secretKeyRef": source } })
     }
 
     /// Returns the settings that tell a server where its certificates come from.
-    fn security_settings(
-        &self,
-        server: Server,
-        mounts_authority: bool,
-    ) -> Vec<(&'static str, String)> {
+    fn security_settings(&self, server: Server, mounts_authority: bool) -> Vec<Setting> {
         let mut settings = Vec::new();
         if self.enrolled_servers.contains(&server) {
             settings.extend([
@@ -202,7 +229,7 @@ impl Objects<'_> {
         let settings = vec![
             ("KVSERVER_ID", server.to_string()),
             ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
-            ("KVSERVER_CLUSTER_NODES", format!("{server}={}", self.address(server))),
+            ("KVSERVER_CLUSTER_NODES", self.node_entry(server)),
         ];
         let mut pod = self.pod(
             self.recovery_name(server, last_id),
@@ -217,6 +244,23 @@ impl Objects<'_> {
         from_json(pod)
     }
 
+    /// Returns the certificate files that a pod mounts: the CA, the certificate with which `kv`
+    /// acts as the user `root`, and the server's own unless it joins with a token.
+    fn certificate_files(&self, server: Option<Server>) -> Vec<Value> {
+        let mut files = vec![
+            json!({ "key": "ca.pem", "path": "ca.pem" }),
+            json!({ "key": "root.pem", "path": "kv.pem" }),
+            json!({ "key": "root-key.pem", "path": "kv-key.pem" }),
+        ];
+        if let Some(server) = server
+            && !self.enrolled_servers.contains(&server)
+        {
+            files.push(json!({ "key": format!("{server}.pem"), "path": "server.pem" }));
+            files.push(json!({ "key": format!("{server}-key.pem"), "path": "server-key.pem" }));
+        }
+        files
+    }
+
     /// Returns a pod with the properties common to all pods.
     fn pod(
         &self,
@@ -225,21 +269,13 @@ impl Objects<'_> {
         template: &Template,
         program: &str,
         arguments: Value,
-        settings: Vec<(&str, String)>,
+        settings: Vec<Setting>,
     ) -> Value {
         let claim = server.map(|server| self.server_name(server));
         let env = settings.into_iter().map(|(name, value)| json!({ "name": name, "value": value }));
         let env = env.chain([json!({ "name": "KV_TLS", "value": CERTIFICATES_DIR })]);
-        // Each server mounts only its own key and the one with which `kv` acts as the user `root`.
-        let files = [("ca.pem", "ca.pem"), ("root.pem", "kv.pem"), ("root-key.pem", "kv-key.pem")];
-        let mut files = files.map(|(key, path)| json!({ "key": key, "path": path })).to_vec();
-        files.extend(server.into_iter().filter(|server| !self.enrolled_servers.contains(server)).flat_map(
-            |server| {
-                [".pem", "-key.pem"].map(
-                    |suffix| json!({ "key": format!("{server}{suffix}"), "path": format!("server{suffix}") }),
-                )
-            },
-        ));
+        let files = self.certificate_files(server);
+
         json!({
             "metadata": { "name": name, "labels": self.labels(server), "ownerReferences": self.owner() },
             "spec": {

@@ -82,8 +82,14 @@ impl Situation<'_> {
             return None;
         }
         // Forget the volume before deleting it. Otherwise it would count as lost.
-        self.stop(founder)
-            .or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
+        Some(self.stop(founder).unwrap_or_else(|| self.forget_volume(founder)))
+    }
+
+    /// Returns the step that removes a server's volume from the record.
+    fn forget_volume(&self, server: Server) -> Step {
+        self.write(|record| {
+            record.volumes.remove(&server);
+        })
     }
 
     /// Creates and records the volume of a server that has never run.
@@ -97,18 +103,22 @@ impl Situation<'_> {
                 self.stop(server).unwrap_or(Step::DeleteVolume(server))
             }
             Some(_) if self.has_volume(server) => return None,
-            Some(volume) => {
-                self.write(|record| drop(record.volumes.insert(server, volume.uid.clone())))
-            }
+            Some(volume) => self.write(|record| {
+                record.volumes.insert(server, volume.uid.clone());
+            }),
         })
     }
 
-    /// Deletes a pod that has failed permanently, so that it can be replaced.
+    /// Deletes a pod that will not run again, so that it can be replaced: one that has finished, or
+    /// one that is not running and has an outdated template.
     fn replace_dead_pods(&self) -> Option<Step> {
-        let mut pods = self.observed.pods.iter().filter(|(_, pod)| !pod.terminating);
-        let (dead_server, _) = pods
-            .find(|(server, pod)| pod.finished || !pod.running && self.needs_restart(**server))?;
-        Some(Step::DeletePod(*dead_server))
+        for (&server, pod) in &self.observed.pods {
+            let is_dead = pod.finished || (!pod.running && self.needs_restart(server));
+            if is_dead && !pod.terminating {
+                return Some(Step::DeletePod(server));
+            }
+        }
+        None
     }
 
     /// Creates a new cluster from one volume, once per user request.
@@ -133,11 +143,10 @@ impl Situation<'_> {
                 record.recovery = Some(Recovery { server, done: true });
             }));
         }
-        self.observed
-            .pods
-            .keys()
-            .find_map(|other| self.stop(*other))
-            .or(Some(Step::Recover(server)))
+
+        // Stop all servers, and then run the recovery.
+        let next_stop = self.observed.pods.keys().find_map(|other| self.stop(*other));
+        Some(next_stop.unwrap_or(Step::Recover(server)))
     }
 
     /// Records the user's request for a recovery, if there is one and it applies.
@@ -165,13 +174,16 @@ impl Situation<'_> {
 
         let is_unusable = self.record.volumes.contains_key(&server)
             && self.volume(server).is_none_or(|volume| volume.terminating || volume.outdated);
-        let voters = self.cluster.voters.len()
-            - usize::from(replaces.is_some_and(|replaced| self.is_member(replaced)));
-        if !is_unusable && voters < usize::from(self.desired.size) {
+        let mut staying_voters = self.cluster.voters.len();
+        if replaces.is_some_and(|replaced| self.is_member(replaced)) {
+            staying_voters -= 1;
+        }
+        if !is_unusable && staying_voters < usize::from(self.desired.size) {
             return None;
         }
-        // While the server is running, the cluster may still add it.
-        self.stop(server).or_else(|| Some(self.write(|record| record.newcomer = None)))
+
+        // Stop the server before forgetting it. While it is running, the cluster may still add it.
+        Some(self.stop(server).unwrap_or_else(|| self.write(|record| record.newcomer = None)))
     }
 
     /// Starts every server that belongs to the cluster and still has its volume.
@@ -193,6 +205,7 @@ impl Situation<'_> {
         Some(Step::CreatePod(server, start))
     }
 
+    /// Holds back all later steps until there is a leader, and records the first election.
     fn await_leader(&self) -> Option<Step> {
         if self.cluster.leader.is_some() {
             if self.record.stage == Stage::Servers {
@@ -212,16 +225,18 @@ impl Situation<'_> {
         {
             return Some(Step::Wait(WaitReason::Starting(*starting_voter)));
         }
-        Some(if self.record.stage == Stage::Servers && !lost.is_empty() {
-            Step::Bootstrap(lost)
-        } else {
-            Step::Wait(WaitReason::Leader)
-        })
+
+        // All remaining voters run. A new cluster would wait for its lost members forever.
+        if self.record.stage == Stage::Servers && !lost.is_empty() {
+            return Some(Step::Bootstrap(lost));
+        }
+        Some(Step::Wait(WaitReason::Leader))
     }
 
+    /// Takes the new server through its stages: volume, start, join, catching up and promotion.
     fn add_newcomer(&self) -> Option<Step> {
         let Some(Newcomer { server, replaces }) = self.record.newcomer else {
-            return self.cluster.changing.then_some(Step::Wait(WaitReason::Change));
+            return if self.cluster.changing { Some(Step::Wait(WaitReason::Change)) } else { None };
         };
         if self.cluster.learners.contains(&server) {
             return Some(Step::Wait(WaitReason::CatchingUp(server)));
@@ -239,11 +254,11 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server being replaced may still be the leader as long as it has its volume.
-        replaces
-            .and_then(|replaced| self.hand_over(replaced))
-            .or(Some(Step::Join(server, replaces)))
+        let transfer = replaces.and_then(|replaced| self.hand_over(replaced));
+        Some(transfer.unwrap_or(Step::Join(server, replaces)))
     }
 
+    /// Replaces a voter that has lost its volume, or just removes it if the cluster is too large.
     fn replace_lost_member(&self) -> Option<Step> {
         let lost = *self.lost_voters().first()?;
         if self.cluster.voters.len() > usize::from(self.desired.size) {
@@ -252,6 +267,7 @@ impl Situation<'_> {
         Some(self.hand_over(lost).unwrap_or_else(|| self.reserve_newcomer(Some(lost))))
     }
 
+    /// Adds or removes one server if the cluster does not have the desired size.
     fn resize(&self) -> Option<Step> {
         let size = self.cluster.voters.len();
         let desired_size = usize::from(self.desired.size);
@@ -270,6 +286,7 @@ impl Situation<'_> {
         Some(self.remove(victim))
     }
 
+    /// Records the next unused ID as the server to add.
     fn reserve_newcomer(&self, replaces: Option<Server>) -> Step {
         let Some(server) = self.record.last_id.0.checked_add(1).map(Server) else {
             return Step::Stop(Problem::NoIds);
@@ -317,7 +334,7 @@ impl Situation<'_> {
             match self.volume(server) {
                 Some(volume) if volume.terminating => {}
                 Some(_) => return Some(Step::DeleteVolume(server)),
-                None => return Some(self.write(|record| drop(record.volumes.remove(&server)))),
+                None => return Some(self.forget_volume(server)),
             }
         }
         None

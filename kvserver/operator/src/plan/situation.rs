@@ -30,21 +30,28 @@ impl Situation<'_> {
     /// Returns what a server runs. A new server gets a template that is known to work, if there is
     /// one.
     pub(super) fn template(&self, server: Server) -> &Template {
-        let known_template = |server: Server| {
-            self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template))
-        };
+        if let Some(template) = self.known_template(server) {
+            return template;
+        }
+
+        // Use the desired template if a ready server proves that it works.
         let desired = &self.desired.template;
-        known_template(server)
-            .or_else(|| {
-                self.observed
-                    .pods
-                    .values()
-                    .any(|pod| pod.ready && pod.template == *desired)
-                    .then_some(desired)
-            })
-            .or_else(|| Some(&self.pod(self.cluster.leader?)?.template))
-            .or_else(|| self.record.volumes.keys().find_map(|other| known_template(*other)))
-            .unwrap_or(desired)
+        if self.observed.pods.values().any(|pod| pod.ready && pod.template == *desired) {
+            return desired;
+        }
+
+        // Otherwise, copy the leader's template, or else that of any other server.
+        if let Some(leader) = self.cluster.leader
+            && let Some(pod) = self.pod(leader)
+        {
+            return &pod.template;
+        }
+        self.record.volumes.keys().find_map(|other| self.known_template(*other)).unwrap_or(desired)
+    }
+
+    /// Returns a server's template from the record, or else from its pod.
+    fn known_template(&self, server: Server) -> Option<&Template> {
+        self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template))
     }
 
     pub(super) fn pod(&self, server: Server) -> Option<&Pod> {
@@ -105,7 +112,10 @@ impl Situation<'_> {
 
     /// Transfers leadership if this server is the leader and another one can take over.
     pub(super) fn hand_over(&self, from: Server) -> Option<Step> {
-        self.cluster.leader.filter(|leader| *leader == from)?;
+        if self.cluster.leader != Some(from) {
+            return None;
+        }
+
         let is_eligible =
             |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
         // Prefer a server that is already up to date, so that leadership is not transferred again.

@@ -19,7 +19,8 @@ impl Situation<'_> {
     pub(super) fn failure(&self, server: Server) -> Option<Failure> {
         match self.pod(server) {
             Some(pod) => pod.failure,
-            None => self.observed.refused_pods.contains(&server).then_some(Failure::Placement),
+            None if self.observed.refused_pods.contains(&server) => Some(Failure::Placement),
+            None => None,
         }
     }
 
@@ -39,6 +40,7 @@ impl Situation<'_> {
             }
             let Some(failure) = self.failure(server) else { continue };
 
+            // A placement failure has nothing to do with the image, so change only the settings.
             let old = self.template(server);
             let mut new = self.desired.template.clone();
             if failure == Failure::Placement {
@@ -88,6 +90,7 @@ impl Situation<'_> {
         is_untried
     }
 
+    /// Advances the update of the voters by one step.
     pub(super) fn roll_out(&self) -> Option<Step> {
         let voters = || self.cluster.voters.iter().copied().rev();
         if let Some(stopping_voter) =
@@ -96,6 +99,7 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Pod(stopping_voter)));
         }
 
+        // Restart a server whose turn has begun.
         let is_assigned = |server: Server| *self.template(server) == self.desired.template;
         if let Some(next) =
             voters().find(|server| is_assigned(*server) && self.needs_restart(*server))
@@ -103,7 +107,8 @@ impl Situation<'_> {
             return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
         }
 
-        // A server that fails with an earlier template may need the new one, so do not wait for it.
+        // Wait until the updated servers are ready and the others have started. A server that fails
+        // with an earlier template may need the new one, so do not wait for it.
         let is_starting =
             |server: Server| !self.is_running(server) && self.failure(server).is_none();
         let must_wait = |server: &Server| {
@@ -136,15 +141,19 @@ impl Situation<'_> {
                 Task::Failed => return Step::Stop(Problem::ImageUnusable),
                 Task::Complete => {}
             }
-            match self.observed.backup {
-                _ if !self.desired.backup || self.cluster.leader.is_none() => {}
-                Task::None => return Step::Backup,
-                Task::Running => return Step::Wait(WaitReason::Backup),
-                Task::Failed => return Step::Stop(Problem::BackupFailed),
-                Task::Complete => {}
+            // A backup needs a leader.
+            if self.desired.backup && self.cluster.leader.is_some() {
+                match self.observed.backup {
+                    Task::None => return Step::Backup,
+                    Task::Running => return Step::Wait(WaitReason::Backup),
+                    Task::Failed => return Step::Stop(Problem::BackupFailed),
+                    Task::Complete => {}
+                }
             }
         }
-        self.write(|record| drop(record.templates.insert(server, template)))
+        self.write(|record| {
+            record.templates.insert(server, template);
+        })
     }
 
     fn restart(&self, server: Server) -> Step {
