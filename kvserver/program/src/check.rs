@@ -7,17 +7,8 @@ use raftlab_table::LEFT;
 use std::io::{self, Write};
 
 pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
-    let rows = SETTINGS.iter().map(|setting| {
-        let text = settings.text(setting.name);
-        let text = match text {
-            "" => "-".to_owned(),
-            _ if setting.name == "cluster.token" => "(hidden)".to_owned(),
-            _ => text.escape_debug().to_string(),
-        };
-        [setting.name.to_owned(), text, settings.origin(setting.name).to_string()]
-    });
-    let columns = [LEFT.at_least(24), LEFT.at_most(40), LEFT];
-    let table = raftlab_table::render(&columns, &Vec::from_iter(rows));
+    // Print the values first, so that they help to explain any error that follows.
+    let table = settings_table(settings);
     let mut out = io::stdout().lock();
     // The reader may have closed standard output.
     let _ = out.write_all(table.as_bytes());
@@ -35,6 +26,8 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         address_or_off(&plan.sockets.health),
         plan.server.data.display()
     );
+
+    // Resolve the host names, which the plan leaves for the start of the server.
     let mut warnings = plan.warnings;
     for socket in plan.sockets.all().filter(|socket| socket.listen_address.is_host_name()) {
         match socket.resolve() {
@@ -55,4 +48,18 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         let _ = writeln!(out, "Warning: {warning}");
     }
     Ok(())
+}
+
+/// Returns a table with the name, the value and the origin of each setting.
+fn settings_table(settings: &Settings) -> String {
+    let mut rows = Vec::new();
+    for setting in &SETTINGS {
+        let value = match settings.text(setting.name) {
+            "" => "-".to_owned(),
+            _ if setting.name == "cluster.token" => "(hidden)".to_owned(),
+            text => text.escape_debug().to_string(),
+        };
+        rows.push([setting.name.to_owned(), value, settings.origin(setting.name).to_string()]);
+    }
+    raftlab_table::render(&[LEFT.at_least(24), LEFT.at_most(40), LEFT], &rows)
 }

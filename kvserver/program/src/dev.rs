@@ -45,17 +45,46 @@ impl Options {
     }
 
     /// Returns the additional options for a server.
-    fn server_args(&self, id: u8, etcd: Option<&u16>) -> Vec<String> {
-        let trace = format!("--storage-trace={}", self.data.join(format!("s{id}-trace")).display());
-        let service = self.service.map(|service| format!("--service={service}"));
-        let etcd = etcd.map(|port| format!("--etcd-listen=127.0.0.1:{port}"));
-        self.trace
-            .then_some(trace)
-            .into_iter()
-            .chain(service)
-            .chain(etcd)
-            .chain(self.extra_args.iter().cloned())
-            .collect()
+    fn server_args(&self, id: u8, etcd_port: Option<u16>) -> Vec<String> {
+        let mut args = Vec::new();
+        if self.trace {
+            let trace = self.data.join(format!("s{id}-trace"));
+            args.push(format!("--storage-trace={}", trace.display()));
+        }
+        if let Some(service) = self.service {
+            args.push(format!("--service={service}"));
+        }
+        if let Some(port) = etcd_port {
+            args.push(format!("--etcd-listen=127.0.0.1:{port}"));
+        }
+        args.extend_from_slice(&self.extra_args);
+        args
+    }
+}
+
+/// The ports of the servers, in the order of their IDs.
+struct Ports {
+    http: Vec<u16>,
+    peers: Vec<u16>,
+    /// Empty if the servers get no default address for etcd clients.
+    etcd: Vec<u16>,
+}
+
+impl Ports {
+    /// Finds free ports, starting at those in the options.
+    fn choose(options: &Options) -> Result<Ports, Failure> {
+        let http = free_ports(options.http, options.servers, &[])?;
+        let peers = free_ports(options.peers, options.servers, &http)?;
+        let etcd = if options.has_etcd() {
+            free_ports(options.etcd, options.servers, &[&http[..], &peers].concat())?
+        } else {
+            Vec::new()
+        };
+        Ok(Ports { http, peers, etcd })
+    }
+
+    fn etcd_port(&self, id: u8) -> Option<u16> {
+        self.etcd.get(usize::from(id) - 1).copied()
     }
 }
 
@@ -83,6 +112,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     // Every server would reject invalid variables, so check them first.
     environment::read(env::vars_os()).map_err(Failure::usage_errors)?;
+
+    // Prepare the data directory.
     labrpc::private::create_dir_all(&options.data).map_err(|error| {
         Failure::failed(format!(
             "cannot create the data directory {}: {error}",
@@ -92,8 +123,37 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     let _lock = lock(&options.data)?;
     let config = options.data.join("cluster.yaml");
     let servers_file = options.data.join("servers");
-    let previous_count = fs::read_to_string(&servers_file)
-        .map_or(options.servers.into(), |list| list.lines().count());
+    check_server_count(options, &servers_file)?;
+    let ports = Ports::choose(options)?;
+    write_file(&config, cluster_config(&options.data, &ports))?;
+    write_file(
+        &servers_file,
+        ports.peers.iter().map(|port| format!("127.0.0.1:{port}\n")).collect(),
+    )?;
+
+    // Handle signals before any server starts. If the receiver is gone, the program is already
+    // exiting.
+    let (sender, signals) = mpsc::channel();
+    stop::on_signal(move || {
+        let _ = sender.send(());
+    });
+
+    let mut servers = Vec::new();
+    for id in 1..=options.servers {
+        servers.push(Server::start(id, &config, options.server_args(id, ports.etcd_port(id)))?);
+    }
+    print_banner(options, &servers, &ports);
+    announce_leader(ports.http);
+
+    let all_exited = watch(&mut servers, &signals, &config);
+    stop_servers(servers, &signals);
+    if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
+}
+
+/// Checks that an existing cluster has as many servers as the options ask for.
+fn check_server_count(options: &Options, servers_file: &Path) -> Result<(), Failure> {
+    let Ok(addresses) = fs::read_to_string(servers_file) else { return Ok(()) };
+    let previous_count = addresses.lines().count();
     if previous_count != usize::from(options.servers) {
         return Err(Failure::usage(format!(
             "{} contains a cluster that was created with --servers {previous_count}. Use the same \
@@ -101,43 +161,25 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
             options.data.display()
         )));
     }
-    let http = free_ports(options.http, options.servers, &[])?;
-    let peers = free_ports(options.peers, options.servers, &http)?;
-    let etcd = if options.has_etcd() {
-        free_ports(options.etcd, options.servers, &[&http[..], &peers].concat())?
-    } else {
-        Vec::new()
-    };
-    let write = |path: &Path, text: String| {
-        fs::write(path, text)
-            .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
-    };
-    write(&config, cluster_config(&options.data, &peers, &http))?;
-    write(&servers_file, peers.iter().map(|port| format!("127.0.0.1:{port}\n")).collect())?;
+    Ok(())
+}
 
-    let (sender, events) = mpsc::channel();
-    // If the receiver is gone, the program is already exiting.
-    stop::on_signal(move || {
-        let _ = sender.send(());
-    });
-    let mut servers = Vec::new();
-    for id in 1..=options.servers {
-        servers.push(Server::start(
-            id,
-            &config,
-            options.server_args(id, etcd.get(usize::from(id) - 1)),
-        )?);
-    }
-    print_banner(options, &servers, &peers, &http, &etcd);
-    announce_leader(http.clone());
-    let all_exited = watch(&mut servers, &events, &config);
+fn write_file(path: &Path, text: String) -> Result<(), Failure> {
+    fs::write(path, text)
+        .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
+}
+
+/// Stops the servers, and waits until all their output has been printed.
+fn stop_servers(mut servers: Vec<Server>, signals: &mpsc::Receiver<()>) {
+    // Closing standard input stops a server.
     for server in &mut servers {
-        // Closing standard input stops the server.
         drop(server.process.stdin.take());
     }
+
+    // Kill the servers if they take too long, or after another signal.
     let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
     while servers.iter_mut().any(Server::is_running) {
-        let signaled_again = events.recv_timeout(Duration::from_millis(20)).is_ok();
+        let signaled_again = signals.recv_timeout(Duration::from_millis(20)).is_ok();
         if signaled_again || Instant::now() > deadline {
             // This fails for servers that have already exited.
             for server in &mut servers {
@@ -145,10 +187,10 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
             }
         }
     }
+
     for printer in servers.into_iter().flat_map(|server| server.output_threads) {
         drop(printer.join());
     }
-    if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
 }
 
 /// Locks the data directory against other instances of `kvserver dev` while the file is open.
@@ -224,6 +266,7 @@ impl Server {
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
         let mut process = command.spawn().map_err(to_failure)?;
         let stdout = process.stdout.take();
         let stderr = process.stderr.take();
@@ -268,12 +311,12 @@ fn free_ports(first: u16, count: u8, reserved_ports: &[u16]) -> Result<Vec<u16>,
 }
 
 /// Returns the cluster's settings file.
-fn cluster_config(data: &Path, peer_ports: &[u16], http_ports: &[u16]) -> String {
+fn cluster_config(data: &Path, ports: &Ports) -> String {
     let mut text = "# Generated by `kvserver dev` at each start.\ncluster:\n  nodes:\n".to_owned();
-    for (id, (peer, http_ports)) in (1..).zip(peer_ports.iter().zip(http_ports)) {
+    for (id, (peer, http)) in (1..).zip(ports.peers.iter().zip(&ports.http)) {
         writeln!(
             text,
-            "    - {{id: s{id}, address: \"127.0.0.1:{peer}\", http: \"127.0.0.1:{http_ports}\"}}"
+            "    - {{id: s{id}, address: \"127.0.0.1:{peer}\", http: \"127.0.0.1:{http}\"}}"
         )
         .expect("writing to a string cannot fail");
     }
@@ -293,13 +336,7 @@ fn invocation(name: &str) -> String {
     program_path.with_file_name(name).display().to_string()
 }
 
-fn print_banner(
-    options: &Options,
-    servers: &[Server],
-    peer_ports: &[u16],
-    http: &[u16],
-    etcd_ports: &[u16],
-) {
+fn print_banner(options: &Options, servers: &[Server], ports: &Ports) {
     let data = options.data.display();
     let count = if options.servers == 1 {
         "1 server".to_owned()
@@ -307,24 +344,26 @@ fn print_banner(
         format!("{} servers", options.servers)
     };
     print_line(&format!("Started {count}. Data directory: {data}. Press Ctrl-C to stop."));
-    for (server, (peer, port)) in servers.iter().zip(peer_ports.iter().zip(http)) {
+
+    for (server, (peer, http)) in servers.iter().zip(ports.peers.iter().zip(&ports.http)) {
         let id = server.id;
         let process = server.process.id();
-        let etcd_ports = etcd_ports
-            .get(usize::from(id) - 1)
-            .map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
+        let etcd = match ports.etcd_port(id) {
+            Some(port) => format!("  etcd clients: 127.0.0.1:{port}"),
+            None => String::new(),
+        };
         print_line(&format!(
-            "  s{id}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process \
-             {process}",
-            etcd_ports.unwrap_or_default()
+            "  s{id}  http://127.0.0.1:{http}  servers and kv: 127.0.0.1:{peer}{etcd}  process \
+             {process}"
         ));
     }
+
     let has_moved = |ports: &[u16], first: u16| {
         ports.iter().zip(first..).any(|(port, expected)| *port != expected)
     };
-    if has_moved(peer_ports, options.peers)
-        || has_moved(http, options.http)
-        || has_moved(etcd_ports, options.etcd)
+    if has_moved(&ports.peers, options.peers)
+        || has_moved(&ports.http, options.http)
+        || has_moved(&ports.etcd, options.etcd)
     {
         print_line("Some ports were already in use, so different ones were chosen.");
     }
@@ -336,7 +375,7 @@ fn announce_leader(http_ports: Vec<u16>) {
     thread::spawn(move || {
         let is_ready = |port: &&u16| {
             health::get(&format!("127.0.0.1:{port}"), "/readyz", None)
-                .is_ok_and(|(status, _)| status == 200)
+                .is_ok_and(|response| response.status == 200)
         };
         loop {
             if let Some(port) = http_ports.iter().find(is_ready) {

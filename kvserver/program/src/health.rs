@@ -13,9 +13,17 @@ use tokio::net::TcpStream;
 
 /// Timeout after which a server is considered unhealthy.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// How much of a response is read.
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
+
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    body: String,
+}
 
 pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
     let plan = settings.plan().map_err(Failure::usage_errors)?;
+    // Prefer the health socket, which never uses TLS.
     let (address, tls) = match (plan.sockets.health, plan.sockets.http) {
         (Some(socket), _) => (socket.listen_address.address, None),
         (None, Some(socket)) => {
@@ -27,47 +35,51 @@ pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
             return Err(Failure::usage(reason));
         }
     };
+
     match get(&address, if ready { "/readyz" } else { "/livez" }, tls) {
-        Ok((200, _)) => Ok(()),
-        Ok((_, body)) => {
+        Ok(Response { status: 200, .. }) => Ok(()),
+        Ok(Response { body, .. }) => {
             Err(Failure::failed(format!("the server at {address} reports: {}", body.trim())))
         }
         Err(error) => Err(Failure::failed(format!("no response from {address}: {error}"))),
     }
 }
 
-/// Sends a request to a server on this machine. Returns the status and the body.
-pub(crate) fn get(
-    address: &str,
-    path: &str,
-    tls: Option<(Tls, Server)>,
-) -> io::Result<(u16, String)> {
+/// Sends a request to a server on this machine. `tls` also names the server to expect.
+pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::Result<Response> {
     let mut address = address.to_socket_addrs()?.next().ok_or_else(|| {
         io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address")
     })?;
     if address.ip().is_unspecified() {
         address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), address.port());
     }
-    let result = labrpc::real::run(async {
-        tokio::time::timeout(TIMEOUT, async {
-            let socket = TcpStream::connect(address).await?;
-            match tls {
-                None => exchange(socket, path).await,
-                // The server accepts its own certificate.
-                Some((tls, me)) => {
-                    exchange(tls.connect(socket, &server_name(me)).await?, path).await
-                }
-            }
-        })
-        .await
-    })?;
-    let response =
-        result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "request timed out"))??;
-    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
-    let (Some(status), Some((_, body))) = (status, response.split_once("\r\n\r\n")) else {
-        return Err(io::Error::new(ErrorKind::InvalidData, "not an HTTP response"));
+
+    let request =
+        async { tokio::time::timeout(TIMEOUT, connect_and_exchange(address, path, tls)).await };
+    let Ok(result) = labrpc::real::run(request)? else {
+        return Err(io::Error::new(ErrorKind::TimedOut, "request timed out"));
     };
-    Ok((status, body.to_owned()))
+    parse_response(&result?)
+        .ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not an HTTP response"))
+}
+
+async fn connect_and_exchange(
+    address: SocketAddr,
+    path: &str,
+    tls: Option<(Tls, Server)>,
+) -> io::Result<String> {
+    let socket = TcpStream::connect(address).await?;
+    match tls {
+        None => exchange(socket, path).await,
+        // The server accepts its own certificate.
+        Some((tls, me)) => exchange(tls.connect(socket, &server_name(me)).await?, path).await,
+    }
+}
+
+fn parse_response(text: &str) -> Option<Response> {
+    let status = text.split(' ').nth(1)?.parse().ok()?;
+    let (_header, body) = text.split_once("\r\n\r\n")?;
+    Some(Response { status, body: body.to_owned() })
 }
 
 /// Sends the request and reads the response. With HTTP/1.0, the response ends when the connection
@@ -78,6 +90,6 @@ async fn exchange(
 ) -> io::Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes()).await?;
     let mut response = String::new();
-    stream.take(1 << 20).read_to_string(&mut response).await?;
+    stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut response).await?;
     Ok(response)
 }

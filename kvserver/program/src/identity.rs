@@ -41,6 +41,8 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let mut id = settings.text("id").to_owned();
     let mut name = settings.text("cluster.name").to_owned();
     let mut address = settings.text("cluster.address").to_owned();
+
+    // With a token, get the CA from the cluster. Without one, create a CA for a new cluster.
     if let Ok(token) = settings.text("cluster.token").parse() {
         let requested_id = values::find(&id, &Default::default());
         let result =
@@ -49,7 +51,8 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
         write_new(&staging_dir.join("ca-key.pem"), &enrollment.authority_key.0, true)
             .map_err(to_failure)?;
         write_new(&staging_dir.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
-        (id, name) = (enrollment.server.to_string(), enrollment.cluster);
+        id = enrollment.server.to_string();
+        name = enrollment.cluster;
         if address.is_empty() {
             address = SocketAddr::new(local_ip, DEFAULT_PORT).to_string();
         }

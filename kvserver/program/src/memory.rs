@@ -1,6 +1,6 @@
 //! Finds the memory limit of this process, from which the default quota follows.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The limit divided by this number is the default quota. A server holds its data twice while it
 /// receives a snapshot, and also needs memory for its log, its queues and its clients.
@@ -55,39 +55,73 @@ fn cgroup_limits(read: impl Fn(&Path) -> Option<String>) -> Vec<u64> {
     let mounts = read(Path::new("/proc/self/mountinfo"));
 
     let mut limits = Vec::new();
-    for (point, group) in mounts.lines().filter_map(|mount| find_group(mount, &groups)) {
-        for folder in Path::new(&group).ancestors().map(|group| Path::new(&point).join(group)) {
-            let files = ["memory.max", "memory.high", "memory.limit_in_bytes"];
-            limits.extend(
-                files.iter().flat_map(|file| read(&folder.join(file)).trim().parse::<u64>()),
-            );
-            // In v1, this includes the parents that a container cannot see.
-            let statistics = read(&folder.join("memory.stat"));
-            let inherited =
-                |line: &str| line.strip_prefix("hierarchical_memory_limit ")?.parse::<u64>().ok();
-            limits.extend(statistics.lines().find_map(inherited));
+    for mount in mounts.lines() {
+        let Some(ControlGroup { mount_point, path }) = find_group(mount, &groups) else { continue };
+        for group in path.ancestors() {
+            // A file that is missing or says `max` sets no limit.
+            let folder = mount_point.join(group);
+            for file in ["memory.max", "memory.high", "memory.limit_in_bytes"] {
+                if let Ok(limit) = read(&folder.join(file)).trim().parse() {
+                    limits.push(limit);
+                }
+            }
+            limits.extend(inherited_limit(&read(&folder.join("memory.stat"))));
         }
     }
     limits
 }
 
-/// If a mount can limit memory, returns its mount point, and the process's group relative to it.
-fn find_group(mount: &str, groups: &str) -> Option<(String, String)> {
+/// Returns the limit in the `memory.stat` of cgroup v1. It includes the parents that a container
+/// cannot see.
+fn inherited_limit(statistics: &str) -> Option<u64> {
+    statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok())
+}
+
+/// A control group of this process.
+struct ControlGroup {
+    mount_point: PathBuf,
+    /// The group's directory, relative to the mount point.
+    path: PathBuf,
+}
+
+/// Returns the process's group within a mount, if that mount can limit memory. `mount` is a line of
+/// `/proc/self/mountinfo`, and `groups` is `/proc/self/cgroup`.
+fn find_group(mount: &str, groups: &str) -> Option<ControlGroup> {
+    // The line ends with ` - TYPE SOURCE OPTIONS`. In v2, the controller has no name.
     let (mount, file_system) = mount.split_once(" - ")?;
     let controller = match file_system.split(' ').collect::<Vec<_>>()[..] {
         ["cgroup2", ..] => "",
         ["cgroup", _, options] if options.split(',').any(|option| option == "memory") => "memory",
         _ => return None,
     };
-    let group = groups.lines().find_map(|line| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        controllers.split(',').any(|name| name == controller).then_some(group)
-    })?;
+    let group = group_of(controller, groups)?;
 
-    let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\");
-    let mut paths = mount.split(' ').skip(3).map(unescape);
-    let (root, point) = (paths.next()?, paths.next()?);
-    Some((point, Path::new(group).strip_prefix(root).ok()?.to_str()?.to_owned()))
+    // It starts with `ID PARENT DEVICE ROOT MOUNT_POINT`. The mount shows the groups below ROOT.
+    let mut fields = mount.split(' ').skip(3);
+    let root = unescape(fields.next()?);
+    let mount_point = unescape(fields.next()?);
+    let path = Path::new(group).strip_prefix(root).ok()?.to_owned();
+    Some(ControlGroup { mount_point, path })
+}
+
+/// Finds the group for a controller among lines of the form `ID:CONTROLLERS:GROUP`.
+fn group_of<'a>(controller: &str, groups: &'a str) -> Option<&'a str> {
+    for line in groups.lines() {
+        if let Some((_id, rest)) = line.split_once(':')
+            && let Some((controllers, group)) = rest.split_once(':')
+            && controllers.split(',').any(|name| name == controller)
+        {
+            return Some(group);
+        }
+    }
+    None
+}
+
+/// Decodes the octal escapes with which the kernel writes a space and a backslash in a path.
+fn unescape(path: &str) -> PathBuf {
+    path.replace("\\040", " ").replace("\\134", "\\").into()
 }
 
 #[cfg(test)]

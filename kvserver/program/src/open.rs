@@ -4,7 +4,8 @@
 use crate::Failure;
 use crate::settings::Plan;
 use crate::sockets::Socket;
-use kv_http::{HttpServer, ServerOptions};
+use kv_http::{HttpServer, ListenAddress, ServerOptions};
+use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::mpsc::{Receiver, Sender};
 use std::thread;
@@ -36,13 +37,19 @@ impl Listeners {
     /// Describes the addresses for the log.
     pub(crate) fn describe_addresses(&self) -> String {
         let scheme = if self.is_encrypted { "https" } else { "http" };
-        let http = self.http.as_ref().map(|server| format!("{scheme}://{}", server.address()));
-        let health =
-            self.health.as_ref().map(|server| format!("; health: http://{}", server.address()));
-        let etcd = self.etcd.as_ref().and_then(|socket| socket.local_addr().ok());
-        let etcd = etcd.map(|address| format!("; etcd: {scheme}://{address}"));
-        let http = http.unwrap_or_else(|| "off".to_owned());
-        format!("HTTP: {http}{}{}", health.unwrap_or_default(), etcd.unwrap_or_default())
+        let mut text = match &self.http {
+            Some(server) => format!("HTTP: {scheme}://{}", server.address()),
+            None => "HTTP: off".to_owned(),
+        };
+        if let Some(server) = &self.health {
+            text += &format!("; health: http://{}", server.address());
+        }
+        if let Some(socket) = &self.etcd
+            && let Ok(address) = socket.local_addr()
+        {
+            text += &format!("; etcd: {scheme}://{address}");
+        }
+        text
     }
 }
 
@@ -56,12 +63,14 @@ pub(crate) fn open(
     for socket in plan.sockets.all() {
         let socket = socket.clone();
         let sender = sender.clone();
-        // Name resolution can block, and must not delay shutdown.
+        // Open it on a thread, because name resolution can block and must not delay shutdown.
         thread::spawn(move || {
             let result = socket.listen();
             sender.send(Event::Opened(socket, result))
         });
     }
+
+    // Handle the sockets in the order in which they open.
     let mut cluster = None;
     let mut http = None;
     let mut health = None;
@@ -71,33 +80,26 @@ pub(crate) fn open(
             return Ok(None);
         };
         let socket = result?;
-        let is_health = plan.sockets.health.as_ref().is_some_and(|health| health.name == name);
+
+        let is_named =
+            |socket: &Option<Socket>| socket.as_ref().is_some_and(|socket| socket.name == name);
         if name == plan.sockets.cluster.name {
-            let mut local_address =
-                socket.local_addr().map_err(|error| Failure::failed(format!("{name}: {error}")))?;
-            // The server reopens this socket, so with port 0 it may get a different port.
-            if listen_address.address.ends_with(":0") {
-                local_address.set_port(0);
-            }
-            cluster = Some(local_address);
-            continue;
-        }
-        if plan.sockets.etcd.as_ref().is_some_and(|etcd| etcd.name == name) {
+            let address = cluster_address(&socket, &listen_address);
+            cluster = Some(address.map_err(|error| Failure::failed(format!("{name}: {error}")))?);
+        } else if is_named(&plan.sockets.etcd) {
             etcd = Some(socket);
-            continue;
+        } else if is_named(&plan.sockets.health) {
+            let options = ServerOptions {
+                tls: None,
+                only_health: true,
+                ..http_options(plan, listen_address)
+            };
+            health = Some(start_http(socket, options)?);
+        } else {
+            http = Some(start_http(socket, http_options(plan, listen_address))?);
         }
-        let options = ServerOptions {
-            listen_address: Some(listen_address),
-            tls: plan.tls.clone().filter(|_| !is_health),
-            hosts: plan.hosts.clone(),
-            only_health: is_health,
-            limits: plan.limits.clone(),
-        };
-        let server = HttpServer::open_early(socket, options);
-        let server = server
-            .map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))?;
-        *(if is_health { &mut health } else { &mut http }) = Some(server);
     }
+
     Ok(cluster.map(|cluster| Listeners {
         cluster,
         http,
@@ -105,4 +107,29 @@ pub(crate) fn open(
         etcd,
         is_encrypted: plan.tls.is_some(),
     }))
+}
+
+/// Returns the address at which the server will open the cluster socket again. Port 0 stays 0, so
+/// the server may get a different port.
+fn cluster_address(socket: &TcpListener, configured: &ListenAddress) -> io::Result<SocketAddr> {
+    let mut address = socket.local_addr()?;
+    if configured.address.ends_with(":0") {
+        address.set_port(0);
+    }
+    Ok(address)
+}
+
+fn http_options(plan: &Plan, listen_address: ListenAddress) -> ServerOptions {
+    ServerOptions {
+        listen_address: Some(listen_address),
+        tls: plan.tls.clone(),
+        hosts: plan.hosts.clone(),
+        only_health: false,
+        limits: plan.limits.clone(),
+    }
+}
+
+fn start_http(socket: TcpListener, options: ServerOptions) -> Result<HttpServer, Failure> {
+    HttpServer::open_early(socket, options)
+        .map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))
 }

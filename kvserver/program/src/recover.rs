@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::settings::Settings;
 use kv_node::RecoveryReport;
+use raftlab_types::Server;
 use std::io::{self, Write};
 
 pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> {
@@ -21,21 +22,30 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
              highest index. Copy the directory first, then rerun the command with --yes"
         )));
     }
-    let RecoveryReport { keys, last_index, commit_index, previous_voters } =
-        kv_node::recover(&settings).map_err(to_failure)?;
-    let others: Vec<String> =
-        previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
-    let uncommitted_count = last_index.saturating_sub(commit_index);
+
+    let report = kv_node::recover(&settings).map_err(to_failure)?;
+    // The reader may have closed standard output.
+    let _ = io::stdout().write_all(describe(me, report).as_bytes());
+    Ok(())
+}
+
+/// Explains what has been recovered, what may be missing, and what to do next.
+fn describe(me: Server, report: RecoveryReport) -> String {
+    let RecoveryReport { keys, last_index, commit_index, previous_voters } = report;
     let mut report = format!(
         "{me} is now a new cluster with {keys} keys, recovered from the log up to entry \
          {last_index}.\n"
     );
+    let uncommitted_count = last_index.saturating_sub(commit_index);
     if uncommitted_count > 0 {
         report += &format!(
             "{me} did not know whether the last {uncommitted_count} entries were committed. They \
              are committed now, even if clients were told that the outcome is unknown.\n"
         );
     }
+
+    let others: Vec<String> =
+        previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
     report += &match &others[..] {
         [] => "There were no other servers, so nothing is missing.\n".to_owned(),
         others => format!(
@@ -46,7 +56,5 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
             others.join(", ")
         ),
     };
-    // The reader may have closed standard output.
-    let _ = io::stdout().write_all(report.as_bytes());
-    Ok(())
+    report
 }

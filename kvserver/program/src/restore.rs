@@ -8,6 +8,9 @@ use std::fs::File;
 use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, Write};
 use std::path::Path;
 
+/// How many bytes at the start of a file are enough to recognize its format.
+const SIGNATURE_BYTES: u64 = 32;
+
 /// The first bytes of files that contain a backup, and the command that extracts it.
 const ARCHIVE_FORMATS: [(&[u8], &str); 5] = [
     (b"age-encryption.org/", "age --decrypt --identity KEY"),
@@ -31,19 +34,22 @@ fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
     } else {
         Box::new(File::open(file)?)
     };
+
     // A backup is kept in memory, because it may have been decrypted and must not reach a temporary
     // file. Anything else is refused by its first bytes.
     let mut bytes = Vec::new();
-    (&mut stream).take(32).read_to_end(&mut bytes)?;
+    (&mut stream).take(SIGNATURE_BYTES).read_to_end(&mut bytes)?;
     if backup::has_header(&bytes) || is_etcd_snapshot(&bytes) {
         stream.read_to_end(&mut bytes)?;
     }
     verify(Cursor::new(bytes), bump_revision)
 }
 
+/// Verifies a backup, or converts an etcd snapshot into one, and returns its data.
 fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Result<Box<dyn Read>> {
     let mut bytes = Vec::new();
-    if (&mut file).take(32).read_to_end(&mut bytes)? == 0 {
+    (&mut file).take(SIGNATURE_BYTES).read_to_end(&mut bytes)?;
+    if bytes.is_empty() {
         return Err(io::Error::other("it is empty. Check the command that produced it"));
     }
     if let Some((_, command)) = ARCHIVE_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
@@ -54,6 +60,7 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     if !is_etcd_snapshot(&bytes) {
         return Ok(Box::new(BufReader::new(backup::open(file)?)));
     }
+
     file.read_to_end(&mut bytes)?;
     let snapshot = EtcdSnapshot::read(&bytes, bump_revision)?;
     if !snapshot.has_checksum {
@@ -73,10 +80,12 @@ pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Res
     } else {
         file.display().to_string()
     };
+
     let data = open(file, bump_revision)
         .map_err(|error| Failure::usage(format!("cannot restore {description}: {error}")))?;
     let key_count = kv_node::restore(&settings, data)
         .map_err(|error| Failure::failed(format!("cannot restore {description}: {error}")))?;
+
     let others: Vec<String> =
         settings.members.keys().filter(|server| **server != me).map(ToString::to_string).collect();
     let next_step = if others.is_empty() {

@@ -5,18 +5,23 @@
 
 use crate::open::{Event, open};
 use crate::settings::{Plan, Settings};
+use crate::sockets::Socket;
 use crate::{Failure, identity, log, stop, system};
 use kv_cluster::auth::Client;
 use kv_http::{Backend, Forwarder, Sessions};
 use kv_node::ServerThread;
+use raftlab_types::Server;
 use std::io::{self, Read, Write};
+use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
 /// Timeout for a clean shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(12);
+/// Interval between checks whether the server has stopped on its own.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn main(
     load: impl Fn() -> Result<Settings, Failure>,
@@ -29,7 +34,9 @@ pub(crate) fn main(
         settings = load()?;
     }
 
-    identity::Certificates::new(&settings).map_or(Ok(()), identity::Certificates::start_renewal)?;
+    if let Some(certificates) = identity::Certificates::new(&settings) {
+        certificates.start_renewal()?;
+    }
 
     if settings.has_identity() {
         // This is how `kv` finds the server on its machine. It is only a convenience.
@@ -47,43 +54,27 @@ pub(crate) fn main(
     result.inspect_err(|error| log.log_failure(error))
 }
 
+/// Starts the server, waits for a reason to stop, and shuts the server down.
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let (connections, file_limit_warning) = system::reserve_connections(plan.limits.connections);
     plan.limits.connections = connections;
-
-    for warning in plan.warnings.iter().chain(&file_limit_warning) {
-        tracing::warn!("{warning}");
-    }
-    if let Some(quota) = plan.server.memory_quota {
-        tracing::info!("the memory quota is {}", bytesize::ByteSize(quota).display().iec());
-    }
-    if let Some(name) = &plan.alias {
-        tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
-    }
+    log_plan(&plan, file_limit_warning);
 
     let (sender, events) = mpsc::channel();
-    let signal_sender = sender.clone();
-    // If the receiver is gone, the program is already exiting.
-    stop::on_signal(move || drop(signal_sender.send(Event::Shutdown)));
-    if until_stdin_closes {
-        let stdin_sender = sender.clone();
-        thread::spawn(move || {
-            let mut buffer = [0; 64];
-            while io::stdin().lock().read(&mut buffer).is_ok_and(|count| count > 0) {}
-            stdin_sender.send(Event::Shutdown)
-        });
-    }
+    listen_for_shutdown(&sender, until_stdin_closes);
 
     // Open the sockets first, so nothing is written to disk if a port is in use.
     let Some(mut listeners) = open(&plan, &sender, &events)? else { return Ok(()) };
 
-    // With `kvserver dev`, the user is in the same container.
-    let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
-    let container_warning = http.and_then(|server| system::container_warning(server.address()));
-    if let Some(warning) = &container_warning {
+    // With `kvserver dev`, the user is in the same container, so there is no need to warn.
+    if !until_stdin_closes
+        && let Some(server) = &listeners.http
+        && let Some(warning) = system::container_warning(server.address())
+    {
         tracing::warn!("{warning}");
     }
 
+    // Start the server, and connect the sockets to it.
     let Plan { server: mut settings, http_addresses, tls, sockets, .. } = plan;
     let me = settings.me;
     let data = settings.data.display().to_string();
@@ -91,34 +82,23 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let node = ServerThread::start(settings)
         .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
 
-    let dns_watcher =
-        sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
-    dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
-
+    sockets
+        .cluster
+        .listen_address
+        .watch_dns(vec![node.address()], node.sockets())
+        .map_err(thread_failure)?;
     if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {
-        let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
-        let (address, socket) =
-            opened.map_err(|error| Failure::failed(format!("{}: {error}", setting.name)))?;
-        // This fails if the server has already stopped.
-        let _ = node.etcd_sockets().send(socket);
-        let dns_watcher =
-            setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
-        dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+        serve_etcd(&node, socket, setting)?;
     }
 
-    let handle = node.handle();
-    let sessions: Sessions = Arc::new(move |client: Client| {
-        let handle = handle.clone();
-        Forwarder::with(move |_, request| {
-            let handle = handle.clone();
-            let client = client.clone();
-            Box::pin(async move { handle.call_for(client, request).await })
-        })
-    });
-    let server = sessions(Client::SERVER);
-    let sessions = Some(sessions);
-    let backend = Backend { node: server, sessions, metrics: node.metrics(), http_addresses, tls };
-
+    let sessions = sessions(&node);
+    let backend = Backend {
+        node: sessions(Client::SERVER),
+        sessions: Some(sessions),
+        metrics: node.metrics(),
+        http_addresses,
+        tls,
+    };
     for server in listeners.http_servers() {
         server.set_backend(backend.clone());
     }
@@ -130,15 +110,94 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         node.address(),
         listeners.describe_addresses()
     );
-    notify(true);
+    notify_systemd(ServiceState::Ready);
 
-    while matches!(events.recv_timeout(Duration::from_millis(100)), Err(RecvTimeoutError::Timeout))
-        && !node.has_stopped()
-    {}
-    notify(false);
+    wait_for_stop(&node, &events);
+    notify_systemd(ServiceState::Stopping);
+    limit_shutdown_time(me, events);
 
+    // Stop serving clients, and then stop the server. The etcd port closes once the server has
+    // dropped its copy of the socket, too.
+    drop(listeners.etcd.take());
+    for server in listeners.http.into_iter().chain(listeners.health) {
+        server.stop();
+    }
+    node.stop().map_err(|error| Failure::failed(format!("{me} failed: {error}")))
+}
+
+/// Logs the warnings, and the settings that the user may not have chosen explicitly.
+fn log_plan(plan: &Plan, file_limit_warning: Option<String>) {
+    for warning in plan.warnings.iter().chain(&file_limit_warning) {
+        tracing::warn!("{warning}");
+    }
+    if let Some(quota) = plan.server.memory_quota {
+        tracing::info!("the memory quota is {}", bytesize::ByteSize(quota).display().iec());
+    }
+    if let Some(name) = &plan.alias {
+        tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
+    }
+}
+
+/// Sends [`Event::Shutdown`] on each signal, and optionally when standard input ends.
+fn listen_for_shutdown(sender: &Sender<Event>, until_stdin_closes: bool) {
+    let signal_sender = sender.clone();
+    // If the receiver is gone, the program is already exiting.
+    stop::on_signal(move || drop(signal_sender.send(Event::Shutdown)));
+
+    if until_stdin_closes {
+        let stdin_sender = sender.clone();
+        thread::spawn(move || {
+            let mut buffer = [0; 64];
+            while io::stdin().lock().read(&mut buffer).is_ok_and(|count| count > 0) {}
+            stdin_sender.send(Event::Shutdown)
+        });
+    }
+}
+
+fn thread_failure(error: io::Error) -> Failure {
+    Failure::failed(format!("cannot start a thread: {error}"))
+}
+
+/// Gives the server a copy of the etcd socket, and later one for each new address of its host name.
+fn serve_etcd(node: &ServerThread, socket: &TcpListener, setting: &Socket) -> Result<(), Failure> {
+    let to_failure = |error| Failure::failed(format!("{}: {error}", setting.name));
+    let socket = socket.try_clone().map_err(to_failure)?;
+    let address = socket.local_addr().map_err(to_failure)?;
+
+    // This fails if the server has already stopped.
+    let _ = node.etcd_sockets().send(socket);
+    setting
+        .listen_address
+        .clone()
+        .watch_dns(vec![address], node.etcd_sockets())
+        .map_err(thread_failure)
+}
+
+/// Returns the function through which the HTTP API calls the server on behalf of a client.
+fn sessions(node: &ServerThread) -> Sessions {
+    let handle = node.handle();
+    Arc::new(move |client: Client| {
+        let handle = handle.clone();
+        Forwarder::with(move |_, request| {
+            let handle = handle.clone();
+            let client = client.clone();
+            Box::pin(async move { handle.call_for(client, request).await })
+        })
+    })
+}
+
+/// Waits until a shutdown is requested, or the server stops on its own.
+fn wait_for_stop(node: &ServerThread, events: &Receiver<Event>) {
+    while let Err(RecvTimeoutError::Timeout) = events.recv_timeout(POLL_INTERVAL) {
+        if node.has_stopped() {
+            return;
+        }
+    }
+}
+
+/// Starts a thread that ends the process if the shutdown takes too long, or at a second signal.
+fn limit_shutdown_time(me: Server, events: Receiver<Event>) {
     thread::spawn(move || {
-        // A second signal cuts the wait short.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
         let message = format!(
             "{me} did not shut down cleanly in time and is exiting now. Acknowledged writes are on \
@@ -147,24 +206,23 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         log::error(&message);
         std::process::exit(1)
     });
-
-    // The port closes once the server has dropped its copy of the socket, too.
-    drop(listeners.etcd.take());
-    for server in listeners.http.into_iter().chain(listeners.health) {
-        server.stop();
-    }
-    node.stop().map_err(|error| Failure::failed(format!("{me} failed: {error}")))
 }
 
-/// Notifies systemd that the server is ready or stopping.
-fn notify(is_ready: bool) {
+enum ServiceState {
+    Ready,
+    Stopping,
+}
+
+/// Reports the server's state to systemd. This has no effect without systemd.
+fn notify_systemd(state: ServiceState) {
     #[cfg(target_os = "linux")]
     {
-        let state =
-            if is_ready { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping };
-        // This has no effect without systemd.
+        let state = match state {
+            ServiceState::Ready => sd_notify::NotifyState::Ready,
+            ServiceState::Stopping => sd_notify::NotifyState::Stopping,
+        };
         let _ = sd_notify::notify(&[state]);
     }
     #[cfg(not(target_os = "linux"))]
-    let _ = is_ready;
+    let _ = state;
 }

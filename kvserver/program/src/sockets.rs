@@ -93,7 +93,9 @@ impl Socket {
             let reason = match self.try_to_listen() {
                 Ok((socket, warning)) => {
                     // For an IP address, the warning has already been logged.
-                    if let Some(warning) = &warning.filter(|_| self.listen_address.is_host_name()) {
+                    if self.listen_address.is_host_name()
+                        && let Some(warning) = warning
+                    {
                         tracing::warn!("{warning}");
                     }
                     return Ok(socket);

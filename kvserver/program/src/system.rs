@@ -31,13 +31,19 @@ fn raise_file_limit(requested: usize) -> usize {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
     let Ok((soft_limit, hard_limit)) = getrlimit(RLIMIT_NOFILE) else { return usize::MAX };
     let required_limit = requested as u64;
-    // Some systems report an unlimited hard limit but reject that value.
-    let candidates = [hard_limit, hard_limit.min(required_limit)]
-        .into_iter()
-        .filter(|_| soft_limit < required_limit);
-    let new_limit =
-        candidates.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard_limit).is_ok());
-    usize::try_from(new_limit.unwrap_or(soft_limit)).unwrap_or(usize::MAX)
+
+    // Try the hard limit, and then only as much as is required: some systems report an unlimited
+    // hard limit but reject that value.
+    let mut limit = soft_limit;
+    if soft_limit < required_limit {
+        for candidate in [hard_limit, hard_limit.min(required_limit)] {
+            if setrlimit(RLIMIT_NOFILE, candidate, hard_limit).is_ok() {
+                limit = candidate;
+                break;
+            }
+        }
+    }
+    usize::try_from(limit).unwrap_or(usize::MAX)
 }
 
 #[cfg(not(unix))]
@@ -54,13 +60,14 @@ pub(crate) fn container_warning(http: SocketAddr) -> Option<String> {
         .iter()
         .any(|file| Path::new(file).exists())
         || ["container", "KUBERNETES_SERVICE_HOST"].iter().any(|name| env::var_os(name).is_some());
-    (is_container && http.ip().is_loopback()).then(|| {
-        format!(
-            "HTTP listens on {http}, which cannot be reached from outside this container unless it \
-             uses the host's network. For a published port (`docker run -p`), set \
-             KVSERVER_API_LISTEN=0.0.0.0:{}, with certificates or \
-             KVSERVER_SECURITY_UNPROTECTED=true",
-            http.port()
-        )
-    })
+    if !is_container || !http.ip().is_loopback() {
+        return None;
+    }
+
+    Some(format!(
+        "HTTP listens on {http}, which cannot be reached from outside this container unless it \
+         uses the host's network. For a published port (`docker run -p`), set \
+         KVSERVER_API_LISTEN=0.0.0.0:{}, with certificates or KVSERVER_SECURITY_UNPROTECTED=true",
+        http.port()
+    ))
 }

@@ -64,7 +64,10 @@ struct DailyLog {
 impl DailyLog {
     fn try_write(&mut self, line: &[u8]) -> io::Result<()> {
         let today = day(SystemTime::now());
-        if std::mem::replace(&mut self.day, today) != today || !self.folder.exists() {
+        // Reopen the file on a new day, which deletes expired files, or if the directory is gone.
+        let is_new_day = self.day != today;
+        self.day = today;
+        if is_new_day || !self.folder.exists() {
             self.file = open_appender(&self.folder, self.days)?;
         }
         self.file.write_all(line)
@@ -78,8 +81,8 @@ impl Write for DailyLog {
             && !self.error_reported
         {
             let folder = self.folder.display();
-            // This fails if standard error is closed.
             let priority = priority(Level::ERROR);
+            // This fails if standard error is closed.
             let _ = writeln!(
                 io::stderr(),
                 "{priority}cannot write the log to {folder}: {error}. Logging continues on \

@@ -8,7 +8,7 @@ mod journal;
 
 use crate::Failure;
 use serde_json::{Map, Value};
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
@@ -103,11 +103,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
     }
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let Some(span) =
-            context.span(id).filter(|span| !span.metadata().target().starts_with("tarpc"))
-        else {
+        let Some(span) = context.span(id) else { return };
+        if span.metadata().target().starts_with("tarpc") {
             return;
-        };
+        }
         let mut fields = JsonLine { fields: Map::new() };
         attributes.record(&mut fields);
         span.extensions_mut().insert(OpenSpan { fields, opened_at: Instant::now() });
@@ -140,9 +139,9 @@ impl LineLayer {
             record(&mut line);
             line.finish()
         } else {
-            let mut line = Line(format!("{} {level:5}", now()));
+            let mut line = TextLine { text: format!("{} {level:5}", now()) };
             record(&mut line);
-            line.0 + "\n"
+            line.text + "\n"
         };
         let priority = journal::priority(*level);
         // This fails if standard error is closed.
@@ -153,31 +152,38 @@ impl LineLayer {
     }
 }
 
-struct Line(String);
+/// An event as text: the time, the level, the message, and `name=value` for each other field.
+struct TextLine {
+    text: String,
+}
 
-impl Visit for Line {
+impl Visit for TextLine {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.add(field.name(), format!("{value:?}").into());
     }
 }
 
-impl LogLine for Line {
+impl LogLine for TextLine {
     fn add(&mut self, name: &str, value: Value) {
-        // Escape control characters in untrusted values.
-        let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let value = value.chars().flat_map(|character| {
-            let is_control = character.is_control();
-            character
-                .escape_default()
-                .take(if is_control { 10 } else { 0 })
-                .chain((!is_control).then_some(character))
-        });
-        let value: String = value.collect();
-        let result = match name {
-            "message" => write!(self.0, " {value}"),
-            name => write!(self.0, " {name}={value}"),
+        let value = match value {
+            Value::String(text) => text,
+            other => other.to_string(),
         };
-        result.expect("writing to a string cannot fail");
+
+        self.text.push(' ');
+        if name != "message" {
+            self.text.push_str(name);
+            self.text.push('=');
+        }
+
+        // Escape control characters, so that an untrusted value cannot start a new line.
+        for character in value.chars() {
+            if character.is_control() {
+                self.text.extend(character.escape_default());
+            } else {
+                self.text.push(character);
+            }
+        }
     }
 }
 
@@ -188,13 +194,10 @@ struct JsonLine {
 
 impl JsonLine {
     fn new(level: Level) -> JsonLine {
-        let fields = [("time", now().to_string()), ("level", level.to_string())];
-        JsonLine {
-            fields: fields
-                .into_iter()
-                .map(|(name, value)| (name.to_owned(), value.into()))
-                .collect(),
-        }
+        let mut line = JsonLine { fields: Map::new() };
+        line.add("time", now().to_string().into());
+        line.add("level", level.to_string().into());
+        line
     }
 
     fn finish(self) -> String {

@@ -28,17 +28,9 @@ pub(crate) type Variables = BTreeMap<String, String>;
 pub(crate) fn read(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Variables, Vec<String>> {
-    let has_prefix = |name: &str| {
-        name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX))
-    };
-    let variables =
-        variables.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
-    let is_set = |text: &OsString| text.to_str().is_none_or(|text| !text.trim().is_empty());
-    let variables: BTreeMap<String, OsString> =
-        variables.filter(|(name, text)| has_prefix(name) && is_set(text)).collect();
     let mut settings = Variables::new();
     let mut errors = Vec::new();
-    for (name, text) in &variables {
+    for (name, text) in &with_prefix(variables) {
         // On Windows, variable names are case-insensitive.
         let normalized = if cfg!(windows) { name.to_ascii_uppercase() } else { name.clone() };
         if normalized == CONFIG_VARIABLE || is_service_variable(name, &text.to_string_lossy()) {
@@ -53,6 +45,23 @@ pub(crate) fn read(
         }
     }
     if errors.is_empty() { Ok(settings) } else { Err(errors) }
+}
+
+/// Returns the variables that start with [`PREFIX`], in any case, and are not empty.
+fn with_prefix(
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> BTreeMap<String, OsString> {
+    let mut found = BTreeMap::new();
+    for (name, text) in variables {
+        let name = name.to_string_lossy().into_owned();
+        let has_prefix =
+            name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX));
+        let is_empty = text.to_str().is_some_and(|text| text.trim().is_empty());
+        if has_prefix && !is_empty {
+            found.insert(name, text);
+        }
+    }
+    found
 }
 
 /// Returns whether Kubernetes or Docker has set this variable. For a service named `kvserver`, they
@@ -84,21 +93,21 @@ fn is_link(name: &str, text: &str) -> bool {
 
 /// Suggests a similar variable, or points to the help.
 fn suggestion(name: &str) -> String {
-    let variables: Vec<String> = SETTINGS.iter().map(|setting| setting.variable()).collect();
-    let strip_prefix = |name: &str| name[PREFIX.len()..].to_owned();
-    let known: Vec<String> = variables
-        .iter()
-        .map(|variable| strip_prefix(variable))
-        .chain([strip_prefix(CONFIG_VARIABLE)])
-        .collect();
-    // The user may have omitted the section.
-    let matches_without_section = |known: &&String| {
+    // Compare the names without the prefix, which would make all of them look similar.
+    let mut variables: Vec<String> = SETTINGS.iter().map(|setting| setting.variable()).collect();
+    variables.push(CONFIG_VARIABLE.to_owned());
+    let known: Vec<&str> = variables.iter().map(|variable| &variable[PREFIX.len()..]).collect();
+    let name = &name[PREFIX.len()..];
+
+    // If none is similar, the user may have omitted the section.
+    let matches_without_section = |known: &&str| {
         known
             .split_once('_')
-            .is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
+            .is_some_and(|(_, short_name)| normalize(short_name) == normalize(name))
     };
-    let closest = closest_match(&strip_prefix(name), known.iter().map(String::as_str));
-    match closest.or_else(|| known.iter().find(matches_without_section).map(String::as_str)) {
+    let closest = closest_match(name, known.iter().copied())
+        .or_else(|| known.iter().copied().find(matches_without_section));
+    match closest {
         Some(closest) => format!("did you mean {PREFIX}{closest}?"),
         None => {
             "`kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)"

@@ -5,95 +5,117 @@
 
 use super::table::{Kind, SETTINGS, Setting, closest_match, normalize};
 use super::values;
-use super::yaml::{LineError, YamlNode, YamlValue, parse};
+use super::yaml::{LineError, MapEntry, YamlNode, YamlValue, parse};
+use std::path::Path;
 
-/// The settings in a file, each with its line number.
-pub(crate) type FileSettings = Vec<(&'static Setting, usize, String)>;
+/// A setting in a file, with its validated value.
+pub(super) struct FileSetting {
+    pub(super) setting: &'static Setting,
+    pub(super) line: usize,
+    pub(super) text: String,
+}
 
 /// The fields of a server in `cluster.nodes`.
 const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 
 /// Reads a settings file. Errors name the file and the line.
-pub(super) fn load(
-    path: &std::path::Path,
-) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
+pub(super) fn load(path: &Path) -> Result<Vec<FileSetting>, Vec<String>> {
     let text = tracecheck_schema::text::read(path)
         .map_err(|error| vec![format!("cannot read {}: {error}", path.display())])?;
-    let add_location = |(line, error)| format!("{}:{line}: {error}", path.display());
+    let add_location =
+        |LineError { line, message }| format!("{}:{line}: {message}", path.display());
     read(&text).map_err(|errors| errors.into_iter().map(add_location).collect())
 }
 
 /// Parses a settings file.
-pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
+fn read(text: &str) -> Result<Vec<FileSetting>, Vec<LineError>> {
     let mut reader = Reader::default();
-    match parse(text).map_err(|error| vec![error])? {
+    let YamlNode { line, value } = parse(text).map_err(|error| vec![error])?;
+    match value {
         // An empty file is more likely to have lost its contents than to be meant as a
         // single-server cluster.
-        YamlNode { line, value: YamlValue::Null } => {
-            reader.errors.push((line.max(1), "the file contains no settings".to_owned()));
-        }
-        YamlNode { value: YamlValue::Map(sections), .. } => {
-            for (line, name, yaml) in sections {
-                reader.parse_section(line, &name, yaml);
+        YamlValue::Null => reader.report(line.max(1), "the file contains no settings"),
+        YamlValue::Map(sections) => {
+            for section in sections {
+                reader.parse_section(section);
             }
         }
-        YamlNode { line, .. } => {
-            reader
-                .errors
-                .push((line, "expected sections, for example `cluster:` with `nodes:`".to_owned()));
-        }
+        _ => reader.report(line, "expected sections, for example `cluster:` with `nodes:`"),
     }
     if reader.errors.is_empty() { Ok(reader.settings) } else { Err(reader.errors) }
 }
 
+/// Whether two names are equal apart from their spelling style.
+fn is_same_name(first: &str, second: &str) -> bool {
+    normalize(first) == normalize(second)
+}
+
+/// Returns the section of each setting that has one, with repetitions.
+fn section_names() -> impl Iterator<Item = &'static str> + Clone {
+    SETTINGS.iter().filter_map(|setting| setting.name.split_once('.')).map(|(section, _)| section)
+}
+
+/// Returns a setting's name within this section, or `None` if it belongs elsewhere.
+fn name_in_section(setting: &Setting, section: &str) -> Option<&'static str> {
+    setting.name.strip_prefix(section)?.strip_prefix('.')
+}
+
+/// Returns the position of a server's field in [`NODE_FIELDS`].
+fn field_index(name: &str) -> Option<usize> {
+    NODE_FIELDS.iter().position(|field| is_same_name(field, name))
+}
+
+/// Collects the settings and the errors of a file.
 #[derive(Default)]
 struct Reader {
-    settings: FileSettings,
+    settings: Vec<FileSetting>,
     errors: Vec<LineError>,
 }
 
 impl Reader {
-    fn parse_section(&mut self, line: usize, name: &str, yaml: YamlNode) {
-        // `id` and `service` have no section.
-        if let Some(setting) =
-            SETTINGS.iter().find(|setting| normalize(setting.name) == normalize(name))
-        {
-            return self.parse_value(setting, yaml);
+    fn report(&mut self, line: usize, message: impl Into<String>) {
+        self.errors.push(LineError::new(line, message));
+    }
+
+    /// Parses a top-level entry: a section, or a setting that has none, such as `id`.
+    fn parse_section(&mut self, MapEntry { line, key, node }: MapEntry) {
+        if let Some(setting) = SETTINGS.iter().find(|setting| is_same_name(setting.name, &key)) {
+            self.parse_value(setting, node);
+            return;
         }
-        let sections =
-            || SETTINGS.iter().filter_map(|setting| Some(setting.name.split_once('.')?.0));
-        let Some(section) = sections().find(|section| normalize(section) == normalize(name)) else {
-            return self.report_unknown(line, name, "", sections().chain(["id"]));
+        let Some(section) = section_names().find(|section| is_same_name(section, &key)) else {
+            self.report_unknown(line, &key, "", section_names().chain(["id"]));
+            return;
         };
-        match yaml.value {
+
+        match node.value {
             YamlValue::Null => {}
-            YamlValue::Map(settings) => {
-                let section_settings = || {
-                    SETTINGS
-                        .iter()
-                        .filter(|setting| setting.name.starts_with(&format!("{section}.")))
-                };
-                let short_name = |setting: &Setting| &setting.name[section.len() + 1..];
-                for (line, name, yaml) in settings {
-                    match section_settings()
-                        .find(|setting| normalize(short_name(setting)) == normalize(&name))
-                    {
-                        Some(setting) => self.parse_value(setting, yaml),
-                        None => self.report_unknown(
-                            line,
-                            &name,
-                            section,
-                            section_settings().map(short_name),
-                        ),
-                    }
+            YamlValue::Map(entries) => {
+                for entry in entries {
+                    self.parse_setting(section, entry);
                 }
             }
             _ => self
-                .errors
-                .push((line, format!("expected settings under section {section}, one per line"))),
+                .report(line, format!("expected settings under section {section}, one per line")),
         }
     }
 
+    /// Parses an entry within a section.
+    fn parse_setting(&mut self, section: &str, MapEntry { line, key, node }: MapEntry) {
+        let setting = SETTINGS.iter().find(|setting| {
+            name_in_section(setting, section).is_some_and(|name| is_same_name(name, &key))
+        });
+        match setting {
+            Some(setting) => self.parse_value(setting, node),
+            None => {
+                let known_names =
+                    SETTINGS.iter().filter_map(|setting| name_in_section(setting, section));
+                self.report_unknown(line, &key, section, known_names);
+            }
+        }
+    }
+
+    /// Reports an unknown name, with a similar one, the section it belongs in, or all known ones.
     fn report_unknown<'a>(
         &mut self,
         line: usize,
@@ -103,7 +125,7 @@ impl Reader {
     ) {
         let misplaced_setting = SETTINGS.iter().find(|setting| {
             setting.name.split_once('.').is_some_and(|(other, short_name)| {
-                other != section && normalize(short_name) == normalize(name)
+                other != section && is_same_name(short_name, name)
             })
         });
         let hint = match (closest_match(name, known_names.clone()), misplaced_setting) {
@@ -116,104 +138,113 @@ impl Reader {
             }
         };
         let location = if section.is_empty() { String::new() } else { format!(" in {section}") };
-        self.errors
-            .push((line, format!("unknown setting {}{location}; {hint}", name.escape_debug())));
+        self.report(line, format!("unknown setting {}{location}; {hint}", name.escape_debug()));
     }
 
-    fn parse_value(&mut self, setting: &'static Setting, yaml: YamlNode) {
-        let line = yaml.line;
+    /// Converts a value to the text that an option would have, and validates it.
+    fn parse_value(&mut self, setting: &'static Setting, YamlNode { line, value }: YamlNode) {
         let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
         let error_count = self.errors.len();
-        let text = match yaml.value {
-            YamlValue::Null => String::new(),
-            YamlValue::Text(text) => text,
+        let mut items = Vec::new();
+        match value {
+            YamlValue::Null => {}
+            YamlValue::Text(text) => items.push(text),
             YamlValue::List(list) if is_list => {
-                let servers: Vec<String> =
-                    list.into_iter().filter_map(|yaml| self.server(yaml)).collect();
-                servers.join(",")
+                for item in list {
+                    items.extend(self.parse_item(item));
+                }
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
-                let parse_server = |(line, id, yaml)| self.parse_named_server(line, id, yaml);
-                servers.into_iter().filter_map(parse_server).collect::<Vec<_>>().join(",")
+                for server in servers {
+                    items.extend(self.parse_named_server(server));
+                }
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
-                let message = format!(
-                    "{} must be a single value; expected {}",
-                    setting.name,
-                    setting.kind.expected()
+                let expected = setting.kind.expected();
+                self.report(
+                    line,
+                    format!("{} must be a single value; expected {expected}", setting.name),
                 );
-                return self.errors.push((line, message));
             }
-        };
+        }
         if self.errors.len() > error_count {
             return;
         }
-        match values::validate(setting, &text) {
-            Ok(text) => self.settings.push((setting, line, text)),
-            Err(error) => self.errors.push((line, format!("{error:#}"))),
+
+        match values::validate(setting, &items.join(",")) {
+            Ok(text) => self.settings.push(FileSetting { setting, line, text }),
+            Err(error) => self.report(line, format!("{error:#}")),
         }
     }
 
     /// Parses a server whose ID is the key of a map.
-    fn parse_named_server(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
-        let mut fields = match yaml.value {
+    fn parse_named_server(&mut self, MapEntry { line, key: id, node }: MapEntry) -> Option<String> {
+        let mut fields = match node.value {
             YamlValue::Text(address) => return Some(format!("{id}={address}")),
             YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
-        fields.push((line, "id".to_owned(), YamlNode { line, value: YamlValue::Text(id) }));
-        self.server(YamlNode { line, value: YamlValue::Map(fields) })
+        let node = YamlNode { line, value: YamlValue::Text(id) };
+        fields.push(MapEntry { line, key: "id".to_owned(), node });
+        self.parse_server_fields(line, fields)
     }
 
-    /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and
-    /// its HTTP address if it has one.
-    fn server(&mut self, yaml: YamlNode) -> Option<String> {
-        let line = yaml.line;
-        let field_index =
-            |name: &str| NODE_FIELDS.iter().position(|field| normalize(field) == normalize(name));
-        let mut fields = match yaml.value {
+    /// Parses an item of a list: text, or a server that is written as a map.
+    fn parse_item(&mut self, YamlNode { line, value }: YamlNode) -> Option<String> {
+        let mut fields = match value {
             YamlValue::Text(text) => return Some(text),
             YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
-        // A list item written as a map: `- s1: 10.0.0.1:7001`.
-        if let [(_, id, _)] = &fields[..]
-            && field_index(id).is_none()
-            && values::trailing_number(id).is_some()
+
+        // The map's only key may be the server's ID: `- s1: 10.0.0.1:7001`.
+        if let [MapEntry { key, .. }] = &fields[..]
+            && field_index(key).is_none()
+            && values::trailing_number(key).is_some()
         {
-            let (line, id, yaml) = fields.remove(0);
-            return self.parse_named_server(line, id, yaml);
+            return self.parse_named_server(fields.remove(0));
         }
+        self.parse_server_fields(line, fields)
+    }
+
+    /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and
+    /// its HTTP address if it has one.
+    fn parse_server_fields(&mut self, line: usize, fields: Vec<MapEntry>) -> Option<String> {
+        // Sort the values into the order of `NODE_FIELDS`.
         let mut values = [None, None, None];
         let error_count = self.errors.len();
-        for (line, name, yaml) in fields {
-            match (field_index(&name), yaml.value) {
+        for MapEntry { line, key, node } in fields {
+            match (field_index(&key), node.value) {
                 (Some(index), YamlValue::Text(text)) => values[index] = Some(text),
-                (Some(_), _) => self.errors.push((line, format!("{name} must be a single value"))),
+                (Some(_), _) => self.report(line, format!("{key} must be a single value")),
                 (None, _) => {
-                    self.report_unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter())
+                    self.report_unknown(line, &key, "cluster.nodes", NODE_FIELDS.into_iter())
                 }
             }
         }
         if self.errors.len() > error_count {
             return None;
         }
+
         let server = match values {
             [Some(id), Some(address), None] => format!("{id}={address}"),
             [Some(id), Some(address), Some(http)] => format!("{id}={address}/{http}"),
             _ => {
                 let example = "{id: s1, address: \"127.0.0.1:7001\"}";
-                self.errors.push((
+                self.report(
                     line,
                     format!("a server needs an ID and an address, for example {example}"),
-                ));
+                );
                 return None;
             }
         };
-        values::parse_nodes(&server)
-            .map_err(|error| self.errors.push((line, format!("{error:#}"))))
-            .ok()
-            .map(|_| server)
+
+        // Validate the server now, so that an error has its own line number.
+        if let Err(error) = values::parse_nodes(&server) {
+            self.report(line, format!("{error:#}"));
+            return None;
+        }
+        Some(server)
     }
 }

@@ -1,7 +1,8 @@
 //! The settings of a server that manages its own certificates. Its [identity](crate::identity)
 //! provides defaults.
 
-use super::{Origin, Settings, file};
+use super::file::{self, FileSetting};
+use super::{Origin, Settings};
 use kv_cluster::join::JoinToken;
 use kv_cluster::parse_server_id;
 use std::path::{Path, PathBuf};
@@ -57,14 +58,14 @@ impl Settings {
                 self.text_or("id", "s1"),
                 self.text_or("cluster.address", "127.0.0.1:7001")
             );
-            self.values.insert("cluster.nodes", (node, self.origin("cluster.address").clone()));
+            self.set("cluster.nodes", node, self.origin("cluster.address").clone());
         }
         Ok(())
     }
 
     /// Takes defaults from the identity file at `path`, and the certificates from `folder`.
     fn load_identity(&mut self, folder: &Path, path: &Path) -> Result<(), Vec<String>> {
-        for (setting, line, text) in file::load(path)? {
+        for FileSetting { setting, line, text } in file::load(path)? {
             if self.is_set(setting.name) {
                 // Explicit settings take precedence, but the ID cannot change.
                 if setting.name != "id" {
@@ -78,7 +79,7 @@ impl Settings {
                     )]);
                 }
             }
-            self.values.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
+            self.set(setting.name, text, Origin::File(path.to_owned(), line));
         }
 
         let id = self.text("id");
@@ -90,7 +91,7 @@ impl Settings {
         ];
         for (name, file) in files {
             let text = folder.join(file).to_string_lossy().into_owned();
-            self.values.insert(name, (text, Origin::File(path.to_owned(), 1)));
+            self.set(name, text, Origin::File(path.to_owned(), 1));
         }
         self.has_identity = true;
         Ok(())
@@ -107,22 +108,31 @@ impl Settings {
         if !self.needs_identity() {
             return None;
         }
-        let has_token = self.is_set("cluster.token");
-        let has_join = self.is_set("cluster.join");
-        Some(match (explicit_setting, self.text("cluster.token").parse::<JoinToken>()) {
-            (Some(name), _) => format!(
+
+        if let Some(name) = explicit_setting {
+            return Some(format!(
                 "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; \
                  cluster.address sets this server's address",
                 self.origin(name)
-            ),
-            (_, Err(error)) if has_token => format!("{}: {error}", self.origin("cluster.token")),
-            _ if has_token && !has_join => {
-                "cluster.join is missing. Set it to the address of a running server".to_owned()
-            }
-            _ if has_join && !has_token => {
-                "cluster.token is missing. Create a token with `kv cluster token`".to_owned()
-            }
-            _ => return None,
-        })
+            ));
+        }
+
+        // Joining takes both a valid token and a server to present it to.
+        let has_token = self.is_set("cluster.token");
+        let has_join = self.is_set("cluster.join");
+        if has_token && let Err(error) = self.text("cluster.token").parse::<JoinToken>() {
+            return Some(format!("{}: {error}", self.origin("cluster.token")));
+        }
+        if has_token && !has_join {
+            return Some(
+                "cluster.join is missing. Set it to the address of a running server".to_owned(),
+            );
+        }
+        if has_join && !has_token {
+            return Some(
+                "cluster.token is missing. Create a token with `kv cluster token`".to_owned(),
+            );
+        }
+        None
     }
 }

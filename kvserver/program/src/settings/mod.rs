@@ -44,10 +44,17 @@ impl fmt::Display for Origin {
     }
 }
 
+/// The value of a setting.
+#[derive(Debug)]
+struct Value {
+    text: String,
+    origin: Origin,
+}
+
 /// All settings, with validated values. A value is empty if it is not set and has no default.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    values: BTreeMap<&'static str, (String, Origin)>,
+    values: BTreeMap<&'static str, Value>,
     /// Whether the server manages its own certificates, and has created its identity.
     has_identity: bool,
 }
@@ -62,13 +69,14 @@ impl Settings {
         environment: &environment::Variables,
         file: Option<&Path>,
     ) -> Result<Settings, Vec<String>> {
-        let mut settings = BTreeMap::new();
+        // Start with the defaults, and let each further source override them.
+        let mut settings = Settings { values: BTreeMap::new(), has_identity: false };
         for setting in &SETTINGS {
-            settings.insert(setting.name, (setting.default.to_owned(), Origin::Default));
+            settings.set(setting.name, setting.default.to_owned(), Origin::Default);
         }
         if let Some(path) = file {
-            for (setting, line, text) in file::load(path)? {
-                settings.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
+            for file::FileSetting { setting, line, text } in file::load(path)? {
+                settings.set(setting.name, text, Origin::File(path.to_owned(), line));
             }
         }
 
@@ -83,9 +91,7 @@ impl Settings {
                 continue;
             };
             match values::validate(setting, &text) {
-                Ok(text) => {
-                    settings.insert(setting.name, (text, origin));
-                }
+                Ok(text) => settings.set(setting.name, text, origin),
                 Err(error) => errors.push(format!("{origin}: {error:#}")),
             }
         }
@@ -93,18 +99,21 @@ impl Settings {
             return Err(errors);
         }
 
-        let mut settings = Settings { values: settings, has_identity: false };
         settings.complete()?;
         Ok(settings)
     }
 
+    fn set(&mut self, name: &'static str, text: String, origin: Origin) {
+        self.values.insert(name, Value { text, origin });
+    }
+
     /// Returns the text of a setting; empty if it has no value.
     pub(crate) fn text(&self, name: &str) -> &str {
-        &self.values[table::find(name).name].0
+        &self.values[table::find(name).name].text
     }
 
     pub(crate) fn origin(&self, name: &str) -> &Origin {
-        &self.values[table::find(name).name].1
+        &self.values[table::find(name).name].origin
     }
 
     /// Returns the parsed value of a setting.
@@ -115,7 +124,10 @@ impl Settings {
 
     /// Returns a path, unless the setting has no value.
     pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
-        Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
+        match self.text(name) {
+            "" => None,
+            path => Some(PathBuf::from(path)),
+        }
     }
 
     fn is_on(&self, name: &str) -> bool {
@@ -128,7 +140,10 @@ impl Settings {
 
     /// Returns the text of a setting, or `default` if it is empty.
     pub(crate) fn text_or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
-        Some(self.text(name)).filter(|text| !text.is_empty()).unwrap_or(default)
+        match self.text(name) {
+            "" => default,
+            text => text,
+        }
     }
 }
 

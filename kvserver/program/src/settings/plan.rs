@@ -63,20 +63,26 @@ impl Sockets {
         for socket in self.all() {
             let name = socket.name;
             let address = &*socket.listen_address.address;
+
             // A host name may not resolve until later, so it is checked when the socket is opened.
-            match (!socket.listen_address.is_host_name()).then(|| socket.resolve()) {
-                None | Some(Err(SocketError::Unavailable(_))) => {}
-                Some(Ok((_, warning))) => warnings.extend(warning),
-                Some(Err(
-                    SocketError::Invalid(reason)
-                    | SocketError::InUse(reason)
-                    | SocketError::Denied(reason),
-                )) => errors.push(reason),
+            if !socket.listen_address.is_host_name() {
+                match socket.resolve() {
+                    Ok((_, warning)) => warnings.extend(warning),
+                    Err(SocketError::Unavailable(_)) => {}
+                    Err(
+                        SocketError::Invalid(reason)
+                        | SocketError::InUse(reason)
+                        | SocketError::Denied(reason),
+                    ) => errors.push(reason),
+                }
             }
-            // Port 0 means any free port.
-            if !address.ends_with(":0")
-                && let Some(other) = address_owners.insert(address, name)
-            {
+
+            // Port 0 means any free port, so it never conflicts.
+            if address.ends_with(":0") {
+                continue;
+            }
+            let previous_owner = address_owners.insert(address, name);
+            if let Some(other) = previous_owner {
                 errors.push(format!(
                     "{other} and {name} have the same address, {address}. Use different ports"
                 ));
@@ -94,55 +100,33 @@ impl Settings {
         let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes).map_err(|error| vec![error.to_string()])?;
         let own_entry = &nodes[&me];
-        // A settings file shared by all servers contains each server's HTTP address. An option or
-        // variable for this server overrides it.
-        let http = match (&own_entry.http, self.origin("api.listen")) {
-            (Some(http), Origin::Default | Origin::File(..)) => http.as_str(),
-            _ => self.text("api.listen"),
-        };
-        let optional_address = |address: &str| (address != "off").then(|| address.to_owned());
-        let http = optional_address(http);
-        let health = optional_address(self.text(HEALTH_LISTEN));
-        let etcd = optional_address(self.text(ETCD_LISTEN));
+
+        // Collect all further errors, so that the user can fix them at once.
         let mut errors = Vec::new();
         let mut warnings = Vec::new();
 
         let mut server = self.offline_settings().map_err(|error| vec![error.to_string()])?;
-        server.listen = self.text_or("cluster.listen", &own_entry.address).to_owned();
-        server.join = values::split_list(self.text("cluster.join"));
-        server.replaces = values::find_replaced_server(self.text("cluster.replace"), &nodes)
-            .unwrap_or_else(|error| {
-                errors.push(format!("{}: {error}", self.origin("cluster.replace")));
-                None
-            });
-        server.http = http.as_ref().map(|http| {
-            self.text_or("api.address", &advertised_address(http, &own_entry.address)).to_owned()
-        });
-        server.etcd = etcd.as_ref().map(|etcd| {
-            self.text_or("etcd.address", &advertised_address(etcd, &own_entry.address)).to_owned()
-        });
+        self.apply_addresses(&mut server, own_entry);
         self.apply_server_options(&mut server);
-        server.tls = self.tls().unwrap_or_else(|error| {
-            errors.push(error.to_string());
-            None
-        });
-        let tls = server.check().unwrap_or_else(|error| {
-            errors.push(match error {
-                // Raft also checks other values, but only the timeouts can be invalid here.
-                StartError::Settings(_) => self.timing_error(),
-                error => error.to_string(),
-            });
-            None
-        });
-        let make_socket = |name, address: &str| {
-            self.socket(name, address, server.tls.is_some() || self.needs_identity())
-        };
-        let sockets = Sockets {
-            cluster: make_socket("cluster.listen", &server.listen),
-            http: http.map(|address| make_socket("api.listen", &address)),
-            health: health.map(|address| make_socket(HEALTH_LISTEN, &address)),
-            etcd: etcd.map(|address| make_socket(ETCD_LISTEN, &address)),
-        };
+        match values::find_replaced_server(self.text("cluster.replace"), &nodes) {
+            Ok(replaced) => server.replaces = replaced,
+            Err(error) => errors.push(format!("{}: {error}", self.origin("cluster.replace"))),
+        }
+        match self.tls() {
+            Ok(files) => server.tls = files,
+            Err(error) => errors.push(error.to_string()),
+        }
+
+        // Let the server check its settings, which also loads the certificates.
+        let mut tls = None;
+        match server.check() {
+            Ok(loaded) => tls = loaded,
+            // Raft also checks other values, but only the timeouts can be invalid here.
+            Err(StartError::Settings(_)) => errors.push(self.timing_error()),
+            Err(error) => errors.push(error.to_string()),
+        }
+
+        let sockets = self.sockets(&server, own_entry);
         sockets.check(&mut errors, &mut warnings);
         if !server.fsync {
             warnings.push(
@@ -152,17 +136,60 @@ impl Settings {
         if !errors.is_empty() {
             return Err(errors);
         }
+
         let limits = kv_http::Limits {
             connections: self.number("api.max-connections"),
             imports: self.number("api.max-imports"),
             ..kv_http::Limits::default()
         };
         let log = self.log_settings(me);
-        let alias = values::has_zero_based_names(&nodes).then(|| nodes[&me].name.clone());
+        let alias =
+            if values::has_zero_based_names(&nodes) { Some(own_entry.name.clone()) } else { None };
         let hosts = values::split_list(self.text("api.hosts"));
         let http_addresses =
             nodes.into_iter().filter_map(|(server, entry)| Some((server, entry.http?))).collect();
         Ok(Plan { server, alias, sockets, hosts, http_addresses, limits, tls, log, warnings })
+    }
+
+    /// Returns the address on which this server listens for HTTP, unless it is off.
+    fn http_listen<'a>(&'a self, own_entry: &'a NodeEntry) -> Option<&'a str> {
+        // A settings file shared by all servers contains each server's HTTP address. An option or
+        // variable for this server overrides it.
+        match (&own_entry.http, self.origin("api.listen")) {
+            (Some(http), Origin::Default | Origin::File(..)) => Some(http),
+            _ => self.address_unless_off("api.listen"),
+        }
+    }
+
+    fn address_unless_off(&self, name: &str) -> Option<&str> {
+        match self.text(name) {
+            "off" => None,
+            address => Some(address),
+        }
+    }
+
+    /// Sets the addresses that the server listens on, joins through, and advertises.
+    fn apply_addresses(&self, server: &mut kv_node::Settings, own_entry: &NodeEntry) {
+        server.listen = self.text_or("cluster.listen", &own_entry.address).to_owned();
+        server.join = values::split_list(self.text("cluster.join"));
+        server.http = self.http_listen(own_entry).map(|http| {
+            self.text_or("api.address", &advertised_address(http, &own_entry.address)).to_owned()
+        });
+        server.etcd = self.address_unless_off(ETCD_LISTEN).map(|etcd| {
+            self.text_or("etcd.address", &advertised_address(etcd, &own_entry.address)).to_owned()
+        });
+    }
+
+    fn sockets(&self, server: &kv_node::Settings, own_entry: &NodeEntry) -> Sockets {
+        let is_encrypted = server.tls.is_some() || self.needs_identity();
+        let optional_socket =
+            |name, address: Option<&str>| Some(self.socket(name, address?, is_encrypted));
+        Sockets {
+            cluster: self.socket("cluster.listen", &server.listen, is_encrypted),
+            http: optional_socket("api.listen", self.http_listen(own_entry)),
+            health: optional_socket(HEALTH_LISTEN, self.address_unless_off(HEALTH_LISTEN)),
+            etcd: optional_socket(ETCD_LISTEN, self.address_unless_off(ETCD_LISTEN)),
+        }
     }
 
     /// Copies the settings that do not depend on any others.

@@ -334,14 +334,18 @@ pub(crate) fn closest_match<'a>(
 ) -> Option<&'a str> {
     /// The minimum similarity for a suggestion.
     const MIN_SIMILARITY: f64 = 0.6;
-    let score = |candidate: &'a str| {
-        (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(candidate)), candidate)
-    };
-    let best = candidates
-        .into_iter()
-        .map(score)
-        .max_by(|candidate, other| candidate.0.total_cmp(&other.0));
-    best.filter(|(similarity, _)| *similarity >= MIN_SIMILARITY).map(|(_, name)| name)
+
+    let name = normalize(name);
+    let mut best_match = None;
+    let mut best_similarity = MIN_SIMILARITY;
+    for candidate in candidates {
+        let similarity = strsim::normalized_damerau_levenshtein(&name, &normalize(candidate));
+        if similarity >= best_similarity {
+            best_match = Some(candidate);
+            best_similarity = similarity;
+        }
+    }
+    best_match
 }
 
 /// Normalizes the spelling of a name: `electionTimeout`, `election_timeout` and `election-timeout`

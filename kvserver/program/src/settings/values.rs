@@ -98,16 +98,24 @@ fn are_zero_based<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
 }
 
 fn server_from_name(name: &str, is_zero_based: bool) -> Option<Server> {
-    trailing_number(name)?.checked_add(is_zero_based.into()).filter(|id| *id > 0).map(Server)
+    let number = trailing_number(name)?;
+    let id = if is_zero_based { number.checked_add(1)? } else { number };
+    if id == 0 { None } else { Some(Server(id)) }
 }
 
 /// Returns the server with this name, whether or not the list contains it.
 pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Server> {
-    let by_name =
-        nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
+    if let Some((server, _)) = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)) {
+        return Some(*server);
+    }
+
     // Messages and suggested options use the names s1, s2 and so on.
-    let parse_id = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
-    by_name.or_else(parse_id).or_else(|| server_from_name(name, has_zero_based_names(nodes)))
+    if let Some(digits) = name.strip_prefix('s')
+        && let Ok(id @ 1..) = digits.parse::<u8>()
+    {
+        return Some(Server(id));
+    }
+    server_from_name(name, has_zero_based_names(nodes))
 }
 
 /// Returns whether the names in this list are zero-based.

@@ -16,12 +16,29 @@ pub(crate) enum YamlValue {
     Null,
     Text(String),
     List(Vec<YamlNode>),
-    /// The keys with their line numbers, in file order.
-    Map(Vec<(usize, String, YamlNode)>),
+    /// The entries in file order.
+    Map(Vec<MapEntry>),
 }
 
-/// An error's line number and message.
-pub(crate) type LineError = (usize, String);
+#[derive(Debug)]
+pub(crate) struct MapEntry {
+    /// The line of the key.
+    pub(crate) line: usize,
+    pub(crate) key: String,
+    pub(crate) node: YamlNode,
+}
+
+/// An error in a file.
+pub(crate) struct LineError {
+    pub(crate) line: usize,
+    pub(crate) message: String,
+}
+
+impl LineError {
+    pub(crate) fn new(line: usize, message: impl Into<String>) -> LineError {
+        LineError { line, message: message.into() }
+    }
+}
 
 /// Parses a file with a single document.
 pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
@@ -34,14 +51,8 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
             }
             (event, span) => {
                 let node = reader.parse_node(event, span)?;
-                return match (reader.next()?, reader.next()?) {
-                    ((Event::DocumentEnd, _), (Event::StreamEnd, _)) => Ok(node),
-                    (_, (_, span)) => Err((
-                        span.start.line(),
-                        "the file contains more than one document. Remove the second one"
-                            .to_owned(),
-                    )),
-                };
+                reader.expect_end()?;
+                return Ok(node);
             }
         }
     }
@@ -61,6 +72,17 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Checks that the document ends here, and that no other one follows.
+    fn expect_end(&mut self) -> Result<(), LineError> {
+        let (first, _) = self.next()?;
+        let (second, span) = self.next()?;
+        if first == Event::DocumentEnd && second == Event::StreamEnd {
+            return Ok(());
+        }
+        let message = "the file contains more than one document. Remove the second one";
+        Err(LineError::new(span.start.line(), message))
+    }
+
     /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because
     /// the parser reports only the resulting error.
     fn explain_error(&self, line: usize, message: &str) -> LineError {
@@ -68,17 +90,14 @@ impl<'a> Reader<'a> {
             |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
         if let Some(line_index) = lines().position(begins_with_tab) {
-            return (line_index + 1, "the line is indented with a tab. Use spaces".to_owned());
+            return LineError::new(line_index + 1, "the line is indented with a tab. Use spaces");
         }
-        if let Some(line_number) = lines().position(|line| line.contains('\u{a0}')) {
-            return (
-                line_number + 1,
-                "the line contains a non-standard space, probably copied from a web page. Replace \
-                 it"
-                .to_owned(),
-            );
+        if let Some(line_index) = lines().position(|line| line.contains('\u{a0}')) {
+            let message = "the line contains a non-standard space, probably copied from a web \
+                           page. Replace it";
+            return LineError::new(line_index + 1, message);
         }
-        (line, format!("invalid YAML: {message}"))
+        LineError::new(line, format!("invalid YAML: {message}"))
     }
 
     /// Parses the rest of the node that starts with this event.
@@ -91,7 +110,7 @@ impl<'a> Reader<'a> {
             Event::Scalar(text, ..) => YamlValue::Text(text.into_owned()),
             Event::SequenceStart(..) => self.parse_list()?,
             Event::MappingStart(..) => self.parse_map()?,
-            _ => return Err((line, "YAML aliases (*name) are not supported".to_owned())),
+            _ => return Err(LineError::new(line, "YAML aliases (*name) are not supported")),
         };
         Ok(YamlNode { line, value })
     }
@@ -109,7 +128,7 @@ impl<'a> Reader<'a> {
 
     /// Parses the keys and values of a map, up to its end.
     fn parse_map(&mut self) -> Result<YamlValue, LineError> {
-        let mut map: Vec<(usize, String, YamlNode)> = Vec::new();
+        let mut map: Vec<MapEntry> = Vec::new();
         loop {
             let (event, span) = self.next()?;
             if event == Event::MappingEnd {
@@ -118,14 +137,15 @@ impl<'a> Reader<'a> {
 
             let line = span.start.line();
             let YamlValue::Text(key) = self.parse_node(event, span)?.value else {
-                return Err((line, "expected a name".to_owned()));
+                return Err(LineError::new(line, "expected a name"));
             };
-            if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {
-                return Err((line, format!("duplicate {key}; first set on line {first_line}")));
+            if let Some(first) = map.iter().find(|entry| entry.key == key) {
+                let message = format!("duplicate {key}; first set on line {}", first.line);
+                return Err(LineError::new(line, message));
             }
 
             let (event, span) = self.next()?;
-            map.push((line, key, self.parse_node(event, span)?));
+            map.push(MapEntry { line, key, node: self.parse_node(event, span)? });
         }
     }
 }
