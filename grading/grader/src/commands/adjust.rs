@@ -22,13 +22,11 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     // A group name expands to all of its members.
     let ids: Vec<String> =
         show::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
-    let parts: BTreeSet<String> =
-        Kit::discover()?.student_files.parts.into_iter().map(|part| part.lab).collect();
-    // Points can also be given for a whole lab.
-    let labs = parts.iter().map(|part| lab(part).to_owned());
-    let parts: Vec<String> = parts.iter().cloned().chain(labs).collect();
+    let parts = parts_and_labs()?;
     let part = arguments.part.to_lowercase();
     let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
+
+    // Add the adjustment for each student who does not have it yet.
     let mut existing = None;
     for id in &ids {
         let new = Adjustment {
@@ -44,6 +42,8 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
             AppendOutcome::New => {}
         }
     }
+
+    // Rewrite the grades even after a duplicate, because other members' points may have changed.
     let gradebook = summary::write(&store)?;
     summary::warn(&gradebook);
     if let Some(existing) = existing {
@@ -53,9 +53,10 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
             existing.date.as_deref().unwrap_or("before")
         )));
     }
-    let name = if part == TOTAL { "" } else { &part };
+
     for row in gradebook.rows.iter().filter(|row| ids.contains(&row.member.id)) {
-        let Points { points, ungraded, .. } = row.points(name);
+        let Points { points, ungraded, .. } =
+            if part == TOTAL { row.total() } else { row.points(&part) };
         let ungraded_note = if ungraded > 0.0 {
             format!("; {} points are not graded yet", format_points(ungraded))
         } else {
@@ -68,4 +69,12 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the names for which points can be given, apart from the total: all parts and their labs.
+fn parts_and_labs() -> Result<Vec<String>, CliError> {
+    let parts: BTreeSet<String> =
+        Kit::discover()?.student_files.parts.into_iter().map(|part| part.lab).collect();
+    let labs = parts.iter().map(|part| lab(part).to_owned());
+    Ok(parts.iter().cloned().chain(labs).collect())
 }

@@ -17,7 +17,7 @@ use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::grades::{choices, decisions};
 use crate::naming;
-use crate::people;
+use crate::people::{self, Rubric};
 use crate::runner::session::Options;
 use anyhow::Context;
 use flate2::Compression;
@@ -71,10 +71,9 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let old = Store::open_archived(class, folder.path())?;
-    if old
-        .path
-        .canonicalize()
-        .is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new))
+    if let Ok(old_path) = old.path.canonicalize()
+        && let Ok(new_path) = arguments.out.canonicalize()
+        && old_path == new_path
     {
         return Err(CliError::usage(
             "a rehearsal must not overwrite the existing grades. Choose a different folder with \
@@ -82,24 +81,27 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
         ));
     }
     let new = Store::create(&arguments.out)?;
-    // The grades as they were written: today's rules may make others of the same results.
+
+    // Compare with the grades as they were written, because today's rules may score the same
+    // results differently.
     let mut before = summary::load_previous(&old)?;
     if before.is_empty() {
         before = Gradebook::load(&old)?.rows;
     }
-    let mut after = match &arguments.class {
+    let rehearsed = match &arguments.class {
         Some(submissions) => rehearse_run(&old, &new, submissions, arguments)?,
         None => rehearse_stored(&old, &new, arguments)?,
-    }
-    .rows;
+    };
+    let mut after = rehearsed.rows;
     if !arguments.part.is_empty() {
         for row in before.iter_mut().chain(&mut after) {
             row.keep_parts(&arguments.part);
         }
     }
+
     let (text, has_dropped) = diff::changes(&before, &after);
     say!("\nCompared with {}:\n{text}", class.display());
-    Ok(ExitCode::from(u8::from(has_dropped)))
+    Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Grades the stored files again, with the times that were stored for them.
@@ -108,7 +110,7 @@ fn rehearse_stored(
     new: &Store,
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
-    // Only the kit should differ from the original run.
+    // Copy the rules and staff's decisions, so that only the kit differs from the original run.
     RunState::reset(new, None)?;
     for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE, choices::FILE] {
         let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
@@ -132,13 +134,8 @@ fn rehearse_stored(
     };
     let gradebook = Regrade::load(old, &students)?.grade(new, options)?;
     summary::report(new, &gradebook);
-    let is_missing_time = |row: &Row| {
-        let mut parts = row.student.parts.keys();
-        parts.any(|part| {
-            gradebook.rubric.deadlines.contains_key(part) && !row.member.timing.contains_key(part)
-        })
-    };
-    if gradebook.rows.iter().any(is_missing_time) {
+
+    if gradebook.rows.iter().any(|row| lacks_time(row, &gradebook.rubric)) {
         say!(
             "\nThese grades do not record when the work was handed in. To also see the effect of \
              earlier commits, extensions and missing times, add --class with the folder of the \
@@ -148,6 +145,12 @@ fn rehearse_stored(
     Ok(gradebook)
 }
 
+/// Returns whether a student has a part with a deadline, but no record of its timing.
+fn lacks_time(row: &Row, rubric: &Rubric) -> bool {
+    let mut parts = row.student.parts.keys();
+    parts.any(|part| rubric.deadlines.contains_key(part) && !row.member.timing.contains_key(part))
+}
+
 /// Runs `cargo grade run` on a copy of the grades, for the parts that have been graded.
 fn rehearse_run(
     old: &Store,
@@ -155,14 +158,18 @@ fn rehearse_run(
     submissions: &Path,
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
-    let copy = files::paths_below(&old.path).and_then(|paths| files::read(&old.path, paths));
-    copy.and_then(|copy| files::mirror(&copy, &new.path))?;
-    // Otherwise the run would list the changes too.
+    // Copy the folder without the written grades, or the run would list the changes too.
+    let copy = files::read(&old.path, files::paths_below(&old.path)?)?;
+    files::mirror(&copy, &new.path)?;
     let _ = std::fs::remove_file(new.path.join("grades.json"));
-    let graded = old.students()?.into_iter().flat_map(|student| student.parts);
-    let graded = graded.filter(|(part, _)| is_selected(part, &arguments.part));
-    let is_secret: BTreeMap<String, bool> =
-        graded.map(|(part, result)| (part, result.conditions.seeds.secret)).collect();
+
+    // Repeat each part with the kind of seeds that it had: one public run, and one final run.
+    let mut is_secret: BTreeMap<String, bool> = BTreeMap::new();
+    for (part, result) in old.students()?.into_iter().flat_map(|student| student.parts) {
+        if is_selected(&part, &arguments.part) {
+            is_secret.insert(part, result.conditions.seeds.secret);
+        }
+    }
     for is_final in [false, true] {
         let part: Vec<String> =
             is_secret.keys().filter(|part| is_secret[*part] == is_final).cloned().collect();

@@ -6,8 +6,9 @@ use crate::commands::regrade::Regrade;
 use crate::commands::{diff, show};
 use crate::dates::{self, ParsedDate};
 use crate::grades::choices::{Choice, Choices, ChosenVersion};
-use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::ledger::Ledger;
+use crate::grades::record::Student;
 use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -28,10 +29,7 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let row = show::row(&store, &arguments.student)?;
     let prefix = arguments.part.to_lowercase();
-    let first_part = row.student.parts.keys().find(|part| part.starts_with(&prefix));
-    let id = first_part.map(|part| row.member.usual_submission(&store, part)).transpose()?;
-    let student =
-        id.flatten().map(|id| store.student(&id)).transpose()?.flatten().unwrap_or_default();
+    let student = assigned_results(&store, &row, &prefix)?;
     let parts: Vec<String> =
         student.parts.keys().filter(|part| part.starts_with(&prefix)).cloned().collect();
     if parts.is_empty() {
@@ -42,37 +40,59 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     }
 
     let before = summary::load_previous(&store)?;
-    let gradebook = if let Some(commit) = &arguments.commit {
-        let version =
-            read_version(&store, &student.id, commit, arguments).map_err(CliError::usage)?;
-        for part in &parts {
-            allow_lower_points(&store, &student.id, part)?;
-            Choices::add(&store, &student.id, part, Choice::Version(version.clone()))?;
-        }
-        let mut regrade = Regrade::load(&store, std::slice::from_ref(&student))?;
-        regrade.work = vec![Work::Stored(
-            SubmittedFiles::from_choice(&store, &student.id, &version)?,
-            parts.clone(),
-        )];
-        regrade
-            .grade(&store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })?
-    } else {
-        // The row lacks the flags that were dismissed before.
-        let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-        for part in &parts {
-            let owners =
-                members.iter().filter(|member| member.submission_for(part) == Some(&student.id));
-            let flags =
-                owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
-            if Choices::load(&store)?.version(&student.id, part).is_some() {
-                allow_lower_points(&store, &student.id, part)?;
-            }
-            Choices::add(&store, &student.id, part, Choice::Dismissed(flags))?;
-        }
-        summary::write(&store)?
+    let gradebook = match &arguments.commit {
+        Some(commit) => choose_commit(&store, &student, parts, commit, arguments)?,
+        None => dismiss_flags(&store, &student.id, &parts)?,
     };
     diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the results of the submission that the last run assigned to a student for the first
+/// part with this prefix. They are empty if there is none.
+fn assigned_results(store: &Store, row: &Row, prefix: &str) -> Result<Student, CliError> {
+    if let Some(part) = row.student.parts.keys().find(|part| part.starts_with(prefix))
+        && let Some(id) = row.member.usual_submission(store, part)?
+    {
+        return Ok(store.student(&id)?.unwrap_or_default());
+    }
+    Ok(Student::default())
+}
+
+/// Records that a commit counts for these parts, and grades it.
+fn choose_commit(
+    store: &Store,
+    student: &Student,
+    parts: Vec<String>,
+    commit: &str,
+    arguments: &ChooseArguments,
+) -> Result<Gradebook, CliError> {
+    let version = read_version(store, &student.id, commit, arguments).map_err(CliError::usage)?;
+    for part in &parts {
+        allow_lower_points(store, &student.id, part)?;
+        Choices::add(store, &student.id, part, Choice::Version(version.clone()))?;
+    }
+
+    // Grade the commit under the same conditions as the version that it replaces.
+    let mut regrade = Regrade::load(store, std::slice::from_ref(student))?;
+    let files = SubmittedFiles::from_choice(store, &student.id, &version)?;
+    regrade.work = vec![Work::Stored(files, parts.clone())];
+    regrade.grade(store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })
+}
+
+/// Dismisses a submission's flags for these parts, and withdraws any earlier choice of a commit.
+fn dismiss_flags(store: &Store, id: &String, parts: &[String]) -> Result<Gradebook, CliError> {
+    // Read the stored flags, because the gradebook omits those that were dismissed before.
+    let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
+    for part in parts {
+        let owners = members.iter().filter(|member| member.submission_for(part) == Some(id));
+        let flags = owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
+        if Choices::load(store)?.version(id, part).is_some() {
+            allow_lower_points(store, id, part)?;
+        }
+        Choices::add(store, id, part, Choice::Dismissed(flags))?;
+    }
+    summary::write(store)
 }
 
 /// Removes a submission's work for a part from the ledger, because staff's choice replaces it.

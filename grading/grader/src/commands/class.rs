@@ -13,7 +13,7 @@ use crate::grades::record::is_selected;
 use crate::grades::released::Releases;
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
-use crate::intake::{self, ClassContents, Concern, Flag};
+use crate::intake::{self, ClassContents, Concern, Flag, Submission};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
 use crate::runner::hidden;
@@ -42,6 +42,15 @@ struct ListPaths {
 }
 
 impl ListPaths {
+    /// Finds the lists: on the command line, or else under their usual names.
+    fn find(arguments: &RunArguments) -> Result<ListPaths, CliError> {
+        let people = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
+        // Unlike the class list, times belong to one download, so they are not looked for in the
+        // grades folder.
+        let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
+        Ok(ListPaths { people, times: arguments.times.clone().or(times) })
+    }
+
     fn load(&self, rubric: &Rubric) -> Result<(Option<ClassList>, Option<Times>), CliError> {
         let people = self.people.as_ref().map(|path| ClassList::load(path, rubric)).transpose();
         let times =
@@ -57,109 +66,211 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
 /// Grades a class with this kit.
 pub(crate) fn grade(kit: Kit, arguments: &RunArguments) -> Result<ExitCode, CliError> {
-    let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
-    let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
-    // Unlike the class list, times belong to one download, so they are not looked for in the grades
-    // folder.
-    let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
-    let files = ListPaths { people: class_list_path, times: arguments.times.clone().or(times) };
-    let store = Store::planned(&arguments.out)?;
-    if !arguments.dry_run {
-        Store::create(&arguments.out)?;
-        machines::import_seeds(&arguments.machines, &store, arguments.is_final)?;
-    } else {
-        machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
-    }
-    // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
-    let previous_grades = Gradebook::load(&store)?;
-    let graded_students = store.students()?;
-    let mut state = RunState::load(&store)?;
-    state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
-    if let Some(part) = state.solved.as_ref().filter(|_| state.solved != arguments.solved) {
-        note!("solutions have been released up to {part}; continuing with --solved {part}");
-    }
-    let options = Options {
-        parts: arguments.part.clone(),
-        jobs: arguments.jobs,
-        solved: state.solved.clone(),
-        sandbox: arguments.sandbox,
-    };
-    let (parts, _) = options.check(&kit)?;
-
-    let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
-    // If the file has been removed, the rules from the last run still apply.
-    let last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
-    // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
-    let mut tests = KitArtifacts::stored_tests(&kit);
-    OriginalTests::from_results(&graded_students).restore(&mut tests);
-    let planned_rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
-    let (roster, matches) =
-        match_submissions(&mut contents, &files, &planned_rubric, &kit, &parts)?;
-    // A real run compares every version with the solutions once it is graded.
-    let mut released = Releases::load(&store)?;
-    released.add(&kit, state.solved.as_deref());
-    let released = released.parts().filter(|part| arguments.dry_run && parts.contains(part));
-    let hashes = inspect(&mut contents, &kit, &Vec::from_iter(released.cloned()));
+    let run = Run::plan(kit, arguments)?;
     if arguments.dry_run {
         // By this point, every check that could abort a real run has passed.
-        dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
-        return Ok(ExitCode::SUCCESS);
-    }
-
-    // The grades of an earlier kit have no ledger yet.
-    Ledger::record(&store, &previous_grades.rows)?;
-
-    // From here on, the grades say that they are incomplete, however this run ends.
-    summary::keep_baseline(&store)?;
-    state.unfinished.extend(parts.clone());
-    state.save(&store)?;
-    summary::write(&store)?;
-
-    let mut prepared_kit = PreparedKit::new(kit.clone(), options.clone())?;
-    prepared_kit.restrict_tests(&graded_students);
-    let tests = &prepared_kit.artifacts.listed_tests;
-    let mut rubric = prepared_kit.kit.rubric(tests, rubric_path.as_deref(), last_rubric)?;
-    rubric.apart |= arguments.apart;
-    prepared_kit.limits = CourseLimits::from_rubric(&rubric);
-    let count = rubric.seeds.unwrap_or(SEEDS);
-    let seeds = match arguments.is_final {
-        true => SeedsByPart::secret(&prepared_kit.kit, &store, count)?,
-        false => SeedsByPart::public(&prepared_kit.kit, count),
-    };
-    if let Some(roster) = roster {
-        rubric.semicolons = roster.semicolons;
-    }
-
-    let submissions =
-        machines::select_submissions(&arguments.machines, &store, contents.submissions.clone())?;
-    let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
-    let [rubric_input, people_input] =
-        [&rubric_path, &files.people].map(|path| path.as_deref().map(staleness::absolute));
-    let lists = [(rubric_path, RUBRIC), (files.people, CLASS_LIST), (files.times, TIMES)];
-    let lists = lists.map(|(path, name)| path.unwrap_or_else(|| arguments.class.join(name)));
-    let lists = [&lists[..], &[prepared_kit.kit.root.join(starter::course::PATH)]].concat();
-    state.inputs = Inputs::record(&arguments.class, hashes, &lists);
-    state.inputs.rubric = rubric_input;
-    state.inputs.people = people_input;
-    state.changes = Changes::default();
-    for part in &parts {
-        state.plan(
-            part,
-            prepared_kit.conditions(part, &seeds),
-            &prepared_kit.artifacts.tests(),
-            &ids,
+        dry_run::print(
+            &run.contents,
+            &run.matches,
+            &run.kit.student_files,
+            &run.rubric,
+            &run.parts,
         );
+    } else {
+        run.execute()?;
     }
-    state.save(&store)?;
-    Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
-    summary::write(&store)?;
-
-    prepared_kit.grade(&store, seeds, &Vec::from_iter(submissions.into_iter().map(Work::New)))?;
-    Releases::compare(&store, &kit)?;
-    regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
-    RunState::finish(&store, &parts)?;
-    diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
     Ok(ExitCode::SUCCESS)
+}
+
+/// A run whose inputs have been read and checked.
+struct Run<'a> {
+    arguments: &'a RunArguments,
+    kit: Kit,
+    store: Store,
+    state: RunState,
+    options: Options,
+    /// The parts to grade.
+    parts: Vec<String>,
+
+    /// The grades, the results and the rubric as the last run left them.
+    previous_grades: Gradebook,
+    graded_students: Vec<Student>,
+    last_rubric: Rubric,
+
+    rubric_path: Option<PathBuf>,
+    /// The rubric, for the tests that are known without building the kit.
+    rubric: Rubric,
+    list_paths: ListPaths,
+    roster: Option<ClassList>,
+    contents: ClassContents,
+    matches: MatchedClass,
+    /// The hash of each submission's lab files.
+    hashes: BTreeMap<String, String>,
+}
+
+impl Run<'_> {
+    /// Reads all inputs, so that errors are reported before the kit is built, which takes minutes.
+    fn plan(kit: Kit, arguments: &RunArguments) -> Result<Run<'_>, CliError> {
+        let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
+        let list_paths = ListPaths::find(arguments)?;
+
+        // Open the grades folder, and read what earlier runs have stored.
+        let store = open_store(arguments)?;
+        let previous_grades = Gradebook::load(&store)?;
+        let graded_students = store.students()?;
+        let mut state = RunState::load(&store)?;
+
+        // Continue with the solutions that have been released, even without --solved.
+        state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
+        if let Some(part) = &state.solved
+            && state.solved != arguments.solved
+        {
+            note!("solutions have been released up to {part}; continuing with --solved {part}");
+        }
+        let options = Options {
+            parts: arguments.part.clone(),
+            jobs: arguments.jobs,
+            solved: state.solved.clone(),
+            sandbox: arguments.sandbox,
+        };
+        let (parts, _) = options.check(&kit)?;
+
+        // Read the rubric. If its file has been removed, the rules from the last run still apply.
+        let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
+        let last_rubric: Rubric = store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default();
+        let mut tests = KitArtifacts::stored_tests(&kit);
+        OriginalTests::from_results(&graded_students).restore(&mut tests);
+        let rubric = kit.rubric(&tests, rubric_path.as_deref(), last_rubric.clone())?;
+        let (roster, matches) =
+            match_submissions(&mut contents, &list_paths, &rubric, &kit, &parts)?;
+
+        // Read the submissions. Only a dry run compares them with the released solutions here. A
+        // real run compares every version once it is graded.
+        let mut releases = Releases::load(&store)?;
+        releases.add(&kit, state.solved.as_deref());
+        let mut compared_parts = Vec::new();
+        if arguments.dry_run {
+            compared_parts.extend(releases.parts().filter(|part| parts.contains(part)).cloned());
+        }
+        let hashes = inspect(&mut contents, &kit, &compared_parts);
+
+        Ok(Run {
+            arguments,
+            kit,
+            store,
+            state,
+            options,
+            parts,
+            previous_grades,
+            graded_students,
+            last_rubric,
+            rubric_path,
+            rubric,
+            list_paths,
+            roster,
+            contents,
+            matches,
+            hashes,
+        })
+    }
+
+    /// Grades the submissions, and writes and prints the grades.
+    fn execute(mut self) -> Result<(), CliError> {
+        self.mark_unfinished()?;
+
+        // Build the kit, and read the rubric again for the tests that it actually contains.
+        let mut prepared_kit = PreparedKit::new(self.kit.clone(), self.options.clone())?;
+        prepared_kit.restrict_tests(&self.graded_students);
+        let tests = &prepared_kit.artifacts.listed_tests;
+        let mut rubric =
+            self.kit.rubric(tests, self.rubric_path.as_deref(), self.last_rubric.clone())?;
+        rubric.apart |= self.arguments.apart;
+        if let Some(roster) = &self.roster {
+            rubric.semicolons = roster.semicolons;
+        }
+        prepared_kit.limits = CourseLimits::from_rubric(&rubric);
+
+        let seed_count = rubric.seeds.unwrap_or(SEEDS);
+        let seeds = if self.arguments.is_final {
+            SeedsByPart::secret(&self.kit, &self.store, seed_count)?
+        } else {
+            SeedsByPart::public(&self.kit, seed_count)
+        };
+
+        // Record what this machine is about to grade, so that the grades show it as pending.
+        let class = self.contents.submissions.clone();
+        let submissions =
+            machines::select_submissions(&self.arguments.machines, &self.store, class)?;
+        self.save_plan(&prepared_kit, &seeds, &submissions)?;
+        let Run { store, kit, options, parts, contents, matches, .. } = self;
+        Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
+        summary::write(&store)?;
+
+        // Grade the submissions, and then the earlier work that still counts instead of them.
+        let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
+        prepared_kit.grade(&store, seeds, &work)?;
+        Releases::compare(&store, &kit)?;
+        regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
+
+        RunState::finish(&store, &parts)?;
+        diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
+        Ok(())
+    }
+
+    /// Saves the current grades, and marks them as incomplete until the run has finished.
+    fn mark_unfinished(&mut self) -> Result<(), CliError> {
+        // Record the work that counts so far. The grades of an earlier kit have no ledger yet.
+        Ledger::record(&self.store, &self.previous_grades.rows)?;
+        summary::keep_baseline(&self.store)?;
+
+        self.state.unfinished.extend(self.parts.clone());
+        self.state.save(&self.store)?;
+        summary::write(&self.store)?;
+        Ok(())
+    }
+
+    /// Stores the run's inputs, and the results that it is expected to produce.
+    fn save_plan(
+        &mut self,
+        prepared_kit: &PreparedKit,
+        seeds: &SeedsByPart,
+        submissions: &[Submission],
+    ) -> Result<(), CliError> {
+        // A file that does not exist is recorded under its usual name, so that adding it later
+        // makes the grades stale.
+        let class = &self.arguments.class;
+        let lists = [
+            self.rubric_path.clone().unwrap_or_else(|| class.join(RUBRIC)),
+            self.list_paths.people.clone().unwrap_or_else(|| class.join(CLASS_LIST)),
+            self.list_paths.times.clone().unwrap_or_else(|| class.join(TIMES)),
+            self.kit.root.join(starter::course::PATH),
+        ];
+        self.state.inputs = Inputs {
+            rubric: self.rubric_path.as_deref().map(staleness::absolute),
+            people: self.list_paths.people.as_deref().map(staleness::absolute),
+            ..Inputs::record(class, self.hashes.clone(), &lists)
+        };
+        self.state.changes = Changes::default();
+
+        let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
+        let tests = prepared_kit.artifacts.tests();
+        for part in &self.parts {
+            self.state.plan(part, prepared_kit.conditions(part, seeds), &tests, &ids);
+        }
+        self.state.save(&self.store)
+    }
+}
+
+/// Creates the grades folder and imports the shared seeds. A dry run only checks that it could.
+fn open_store(arguments: &RunArguments) -> Result<Store, CliError> {
+    let store = Store::planned(&arguments.out)?;
+    if arguments.dry_run {
+        machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
+    } else {
+        Store::create(&arguments.out)?;
+        machines::import_seeds(&arguments.machines, &store, arguments.is_final)?;
+    }
+    Ok(store)
 }
 
 /// Sets the submissions' flags, and returns the hashes of their lab files.
@@ -194,6 +305,8 @@ fn match_submissions(
     for note in &rubric.notes {
         note!("{note}");
     }
+
+    // Interpret the platform's local times in the course's time zone.
     let zone = rubric.time_zone();
     let mut has_local_times = false;
     for submission in &mut contents.submissions {
@@ -210,10 +323,13 @@ fn match_submissions(
              \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
+
     let (mut roster, times) = list_paths.load(rubric)?;
     if let Some(roster) = &mut roster {
         roster.prepare_for(parts).map_err(CliError::usage)?;
     }
+
+    // Take the submission times from the list, or else from a repository inside the submission.
     if let Some(times) = times {
         let owners = people::link(roster.as_ref(), &contents.submissions);
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));
@@ -223,7 +339,8 @@ fn match_submissions(
             contents.notes.extend(submission.find_time_inside(&kit.student_files));
         }
     }
-    // The times decide which of a team's submissions counts.
+
+    // Match last, because the times decide which of a team's submissions counts.
     let matches = people::link(roster.as_ref(), &contents.submissions);
     let list_notes =
         roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));

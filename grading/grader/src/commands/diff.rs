@@ -22,11 +22,11 @@ const MIN_DIFFERENCE: f64 = 0.005;
 /// # Errors
 /// Returns an error if either folder contains no grades.
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
-    let [old, new] =
-        [&arguments.old, &arguments.new].map(|path| Gradebook::load(&Store::open(path)?));
-    let (text, has_dropped) = changes(&old?.rows, &new?.rows);
+    let old = Gradebook::load(&Store::open(&arguments.old)?)?;
+    let new = Gradebook::load(&Store::open(&arguments.new)?)?;
+    let (text, has_dropped) = changes(&old.rows, &new.rows);
     say!("{}", text.trim_end_matches('\n'));
-    Ok(ExitCode::from(u8::from(has_dropped)))
+    Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Describes every changed grade and the reasons for the change. Also returns whether any grade
@@ -43,9 +43,11 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
         match (old.get(id), new.get(id)) {
             (Some(before), Some(after)) => match student_changes(before, after) {
                 None => unchanged_count += 1,
-                Some((text, is_lower)) => {
-                    out.push_str(&text);
-                    lower_count += usize::from(is_lower);
+                Some(change) => {
+                    out.push_str(&change.text);
+                    if change.is_lower {
+                        lower_count += 1;
+                    }
                 }
             },
             (Some(_), None) => {
@@ -95,7 +97,7 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
         if !has_different_points(old, new) {
             continue;
         }
-        let Some((text, _)) = student_changes(old, new) else { continue };
+        let Some(GradeChange { text, .. }) = student_changes(old, new) else { continue };
 
         // The first line has the totals.
         let lines: Vec<&str> = text.lines().collect();
@@ -130,8 +132,16 @@ fn has_different_points(old: &Row, new: &Row) -> bool {
         .any(|(old, new)| differs(old.points, new.points) || differs(old.ungraded, new.ungraded))
 }
 
-/// Describes what changed for one student, and returns whether a grade dropped.
-fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
+/// How one student's grade has changed.
+struct GradeChange {
+    /// A line with the old and new totals, followed by one line per reason.
+    text: String,
+    /// Whether the total or any part has fewer points.
+    is_lower: bool,
+}
+
+/// Describes what changed for one student; `None` if nothing did.
+fn student_changes(before: &Row, after: &Row) -> Option<GradeChange> {
     let parts: BTreeSet<&String> =
         before.student.parts.keys().chain(after.student.parts.keys()).collect();
 
@@ -173,7 +183,7 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     for reason in reasons {
         let _ = writeln!(out, "      {reason}");
     }
-    Some((out, is_lower))
+    Some(GradeChange { text: out, is_lower })
 }
 
 /// Describes how the results of a part changed. `after` must have results for it.

@@ -33,6 +33,8 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
     ensure_empty(folder, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
     let class = submissions(&kit)?;
+
+    // Write each submission on top of a copy of the starter.
     let mut starter = kit.starter.clone();
     starter.insert(
         kit_record::PATH.to_owned(),
@@ -58,24 +60,27 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 
 /// Turns the starter in `folder` into a repository in which these files arrive part by part.
 fn commit_parts(kit: &Kit, files: &Files, folder: &Path) -> anyhow::Result<()> {
-    let commit = |week: u64, message: &str| {
-        let git = Git::at(folder).as_kit().with_date(TERM_START + week * WEEK);
-        if !git.run(&["add", "--all", "--force", "--verbose"])?.is_empty() {
-            git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", message])?;
-        }
-        anyhow::Ok(())
-    };
     Git::at(folder).run(&["init", "--template="])?;
     // Git before 2.28 has no option for the name of the first branch.
     Git::at(folder).run(&["symbolic-ref", "HEAD", "refs/heads/main"])?;
-    commit(0, "Add the starter")?;
+    commit_all(folder, 0, "Add the starter")?;
+
     let parts = kit.student_files.parts.iter().filter(|part| !part.standalone);
     for (week, part) in (1..).zip(parts) {
-        files::write(
-            &files.clone().into_iter().filter(|(path, _)| part.files.contains(path)).collect(),
-            folder,
-        )?;
-        commit(week, &format!("Implement {}", part.lab))?;
+        let mut part_files = files.clone();
+        part_files.retain(|path, _| part.files.contains(path));
+        files::write(&part_files, folder)?;
+        commit_all(folder, week, &format!("Implement {}", part.lab))?;
+    }
+    Ok(())
+}
+
+/// Commits all changes in `folder`, if there are any, with a date in this week of the term.
+fn commit_all(folder: &Path, week: u64, message: &str) -> anyhow::Result<()> {
+    let git = Git::at(folder).as_kit().with_date(TERM_START + week * WEEK);
+    let added_files = git.run(&["add", "--all", "--force", "--verbose"])?;
+    if !added_files.is_empty() {
+        git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", message])?;
     }
     Ok(())
 }
@@ -91,6 +96,7 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
         half_solved_files
             .extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }
+
     let mut class = vec![
         ("reference".to_owned(), kit.reference.clone()),
         // The student in the book's commands.
@@ -98,6 +104,8 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
         ("bare-starter".to_owned(), stubs),
         ("half-done".to_owned(), half_solved_files),
     ];
+
+    // Add a copy of the solution for each planted bug.
     for &(name, path, old, new) in PLANTED_BUGS {
         let text =
             kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();

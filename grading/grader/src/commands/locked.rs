@@ -47,58 +47,38 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
     };
     let program = Path::new(program);
     let current_dir = std::env::current_dir().context("cannot read the current directory")?;
-    // A checkout is usually inside the course, whose solution, seeds and grades must stay
-    // unreadable.
-    let root = current_dir
-        .ancestors()
-        .take_while(|folder| !folder.join("grading/grader").is_dir())
-        .filter(|folder| folder.join("Cargo.lock").is_file())
-        .last()
-        .unwrap_or(&current_dir)
-        .to_owned();
     if is_trusted(program) {
         return run_directly(program, arguments);
     }
-    let results = match std::env::var_os(RESULTS_DIR_VAR).filter(|folder| !folder.is_empty()) {
-        Some(folder) => PathBuf::from(folder),
-        None => target_dir(workspace_of(&current_dir)).map_err(CliError::failed)?.join("raftlab"),
-    };
-    std::fs::create_dir_all(&results)
-        .with_context(|| format!("cannot create {}", results.display()))?;
-    let mut writable = vec![results.clone()];
-    // With `--apart`, the program that starts the servers listens on a socket.
-    let option_value = |word: &str| {
-        arguments
-            .iter()
-            .position(|argument| argument == word)
-            .and_then(|index| arguments.get(index + 1))
-    };
-    writable.extend(
-        option_value("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())),
-    );
-    let is_unit_test =
-        program.file_name().is_some_and(|name| name.to_string_lossy().starts_with("raft-"));
-    let tests_raft =
-        current_dir.ends_with("raft") && !is_unit_test && option_value("cores").is_none();
-    if tests_raft && root.join(PYTHON_CORE).is_file() {
-        return judge_python(&root, arguments);
+    let root = checkout_root(&current_dir);
+    let results = create_results_dir(&current_dir)?;
+
+    // Where a graded run judges from outside, start the judge instead of the student's program.
+    // The judge contains no student code and needs no sandbox.
+    if is_raft_test(program, arguments, &current_dir) && root.join(PYTHON_CORE).is_file() {
+        return judge_python(root, arguments);
     }
-    if let (Some(_), Some(judge)) = (option_value("--cores"), std::env::var_os(JUDGE_VAR)) {
-        // As in a graded run, the judge contains no student code and needs no sandbox.
-        let mut judge = PathBuf::from(judge);
-        // A test program runs in the folder of its package.
-        let folder = judge.parent().unwrap_or(&judge).to_owned();
-        let package = current_dir.file_name().unwrap_or_default().to_string_lossy();
-        if current_dir.parent().is_some_and(|parent| parent.ends_with(scenario::PROJECTS_DIR)) {
-            judge = program_path(&folder, Product::Project(&package));
-        } else if package == "kvserver" {
-            judge = program_path(&folder, SERVICE);
-        }
+    if option_value(arguments, "--cores").is_some()
+        && let Some(raft_judge) = std::env::var_os(JUDGE_VAR)
+    {
+        let judge = judge_for_package(raft_judge.as_ref(), &current_dir);
         return run_command(Command::new(judge).args(arguments).env_remove(COMMAND_VAR));
     }
-    // The script can be anywhere, so it needs its own read permission.
-    let script = option_value("--script").map(PathBuf::from).filter(|script| script.is_file());
-    let readable: Vec<PathBuf> = [root].into_iter().chain(script).collect();
+
+    // The program may read the checkout, and a script, which can be anywhere.
+    let mut readable = vec![root.to_owned()];
+    if let Some(script) = option_value(arguments, "--script")
+        && script.is_file()
+    {
+        readable.push(script.to_owned());
+    }
+
+    // It may write its results. With `--apart`, it also creates the socket on which it listens.
+    let mut writable = vec![results.clone()];
+    if let Some(folder) = option_value(arguments, "cores").and_then(Path::parent) {
+        writable.push(folder.to_owned());
+    }
+
     let job = Job {
         program,
         directory: &current_dir,
@@ -107,23 +87,80 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         limits: Limits { time: RUN_TIMEOUT, ..Limits::RUN },
         purpose: Purpose::Run,
     };
-    let mut command = Sandbox::best().map_err(CliError::usage)?.command(&job);
-    let is_known = |name: &str| {
-        ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR
-    };
-    command.envs(std::env::vars().filter(|(name, _)| is_known(name))).env(RESULTS_DIR_VAR, results);
-    let status = command
-        .args(arguments)
-        .stdin(Stdio::null())
-        .status()
-        .map_err(|error| spawn_error(program, &error))?;
+    run_sandboxed(&job, arguments, &results)
+}
+
+/// Runs a job in the strongest sandbox, with only the environment variables that the labs read.
+fn run_sandboxed(
+    job: &Job<'_>,
+    arguments: &[OsString],
+    results: &Path,
+) -> Result<ExitCode, CliError> {
+    let mut command = Sandbox::best().map_err(CliError::usage)?.command(job);
+    for (name, value) in std::env::vars() {
+        if ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR {
+            command.env(name, value);
+        }
+    }
+    command.env(RESULTS_DIR_VAR, results).args(arguments).stdin(Stdio::null());
+
+    let status = command.status().map_err(|error| spawn_error(job.program, &error))?;
     match Outcome::from_status(status) {
         Outcome::Code(code) => Ok(exit_code(code)),
-        other => Err(CliError::failed(format!("{}: {other}", program.display()))),
+        other => Err(CliError::failed(format!("{}: {other}", job.program.display()))),
     }
 }
 
-/// The name alone is not enough: the programs that test students' code are named `labs` too.
+/// Returns the outermost workspace around this folder, short of the course. A checkout is usually
+/// inside the course, whose solution, seeds and grades must stay unreadable.
+fn checkout_root(current_dir: &Path) -> &Path {
+    current_dir
+        .ancestors()
+        .take_while(|folder| !folder.join("grading/grader").is_dir())
+        .filter(|folder| folder.join("Cargo.lock").is_file())
+        .last()
+        .unwrap_or(current_dir)
+}
+
+/// Creates the folder to which test programs write their results, and returns it.
+fn create_results_dir(current_dir: &Path) -> Result<PathBuf, CliError> {
+    let results = match std::env::var_os(RESULTS_DIR_VAR).filter(|folder| !folder.is_empty()) {
+        Some(folder) => PathBuf::from(folder),
+        None => target_dir(workspace_of(current_dir)).map_err(CliError::failed)?.join("raftlab"),
+    };
+    std::fs::create_dir_all(&results)
+        .with_context(|| format!("cannot create {}", results.display()))?;
+    Ok(results)
+}
+
+/// Returns the path that follows `option` on the command line.
+fn option_value<'a>(arguments: &'a [OsString], option: &str) -> Option<&'a Path> {
+    let index = arguments.iter().position(|argument| argument == option)?;
+    arguments.get(index + 1).map(Path::new)
+}
+
+/// Returns whether a program runs Raft's scenarios, as opposed to its unit tests or only its cores.
+fn is_raft_test(program: &Path, arguments: &[OsString], current_dir: &Path) -> bool {
+    let is_unit_test =
+        program.file_name().is_some_and(|name| name.to_string_lossy().starts_with("raft-"));
+    current_dir.ends_with("raft") && !is_unit_test && option_value(arguments, "cores").is_none()
+}
+
+/// Returns the judge for the package in `package_dir`. All judges are in the same folder as Raft's.
+fn judge_for_package(raft_judge: &Path, package_dir: &Path) -> PathBuf {
+    let folder = raft_judge.parent().unwrap_or(raft_judge);
+    let package = package_dir.file_name().unwrap_or_default().to_string_lossy();
+    if package_dir.parent().is_some_and(|parent| parent.ends_with(scenario::PROJECTS_DIR)) {
+        program_path(folder, Product::Project(&package))
+    } else if package == "kvserver" {
+        program_path(folder, SERVICE)
+    } else {
+        raft_judge.to_owned()
+    }
+}
+
+/// Returns whether a program is one of [`TRUSTED_PROGRAMS`]. The name alone is not enough: the
+/// programs that test students' code are named `labs` too.
 fn is_trusted(program: &Path) -> bool {
     let Some(package) = std::env::var_os("CARGO_MANIFEST_DIR") else { return false };
     let root = workspace_of(package.as_ref());

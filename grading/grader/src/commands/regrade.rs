@@ -41,20 +41,18 @@ impl Regrade {
                 regrade.seeds.push((part.clone(), result.conditions.seeds));
                 regrade.solved = regrade.solved.max(result.conditions.solved.clone());
             }
-            regrade.work.extend(
-                versions(store, student)?
-                    .into_iter()
-                    .map(|(files, parts)| Work::Stored(files, parts)),
-            );
+            for (files, parts) in versions(store, student)? {
+                regrade.work.push(Work::Stored(files, parts));
+            }
+
             for mut attempt in store.attempts(&student.id)? {
-                // The results of the newest files apply to every attempt that has them.
-                attempt.results.parts.retain(|part, old| {
-                    student.parts.get(part).is_some_and(|new| new.files != old.files)
+                // Skip the parts with the newest files. Their results apply to this attempt too.
+                attempt.results.parts.retain(|part, earlier| {
+                    student.parts.get(part).is_some_and(|newest| newest.files != earlier.files)
                 });
-                let earlier_versions = versions(store, &attempt.results)?.into_iter();
-                regrade
-                    .work
-                    .extend(earlier_versions.map(|(files, parts)| Work::Earlier(files, parts)));
+                for (files, parts) in versions(store, &attempt.results)? {
+                    regrade.work.push(Work::Earlier(files, parts));
+                }
             }
         }
         Ok(regrade)
@@ -102,10 +100,13 @@ pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliErro
     for row in &Gradebook::load(store)?.rows {
         for (part, kept) in &row.kept {
             let Entry { submission, result, .. } = &row.entries[part];
-            if !kept.is_stale
-                || !is_selected(part, &options.parts)
-                || !planned.insert((submission.clone(), part.clone(), result.files.clone()))
-            {
+            if !kept.is_stale || !is_selected(part, &options.parts) {
+                continue;
+            }
+
+            // Grade each version once, even if several members of a team keep it.
+            let is_new = planned.insert((submission.clone(), part.clone(), result.files.clone()));
+            if !is_new {
                 continue;
             }
 
@@ -135,8 +136,11 @@ fn versions(
     for (part, result) in &student.parts {
         versions.entry((&result.files, &result.notes)).or_default().push(part.clone());
     }
-    let load = |parts: Vec<String>| {
-        Ok((SubmittedFiles::from_stored(store, &student.id, &student.parts[&parts[0]])?, parts))
-    };
-    versions.into_values().map(load).collect()
+
+    let mut loaded = Vec::new();
+    for parts in versions.into_values() {
+        let files = SubmittedFiles::from_stored(store, &student.id, &student.parts[&parts[0]])?;
+        loaded.push((files, parts));
+    }
+    Ok(loaded)
 }

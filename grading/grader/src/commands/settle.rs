@@ -87,10 +87,10 @@ fn settle_matches(
             let Some(id) = row.member.usual_submission(store, part)? else { continue };
             let versions = store.versions(&id)?;
             let mut results = versions.iter().filter_map(|version| version.parts.get(part));
-            if has_flag(row, part, &Concern::Match)
-                || (arguments.is_specific()
-                    && results.any(|result| releases.is_match(part, result)))
-            {
+            let has_match = results.any(|result| releases.is_match(part, result));
+
+            // An earlier decision changes only if the student and the part are named.
+            if has_flag(row, part, &Concern::Match) || (has_match && arguments.is_specific()) {
                 releases.decide(&id, part, arguments.verdict);
                 decided.push((id, part));
             }
@@ -103,12 +103,13 @@ fn settle_matches(
     // A rejected match must not keep the points that it had before.
     let mut ledger = Ledger::load(store)?;
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-    for member in members.iter().filter(|_| arguments.verdict == Verdict::Zero) {
-        for (part, entry) in ledger.entries(member, &members) {
-            if decided.contains(&(entry.submission, &part))
-                && releases.is_match(&part, &entry.result)
-            {
-                ledger.forget(&member.id, &part);
+    if arguments.verdict == Verdict::Zero {
+        for member in &members {
+            for (part, entry) in ledger.entries(member, &members) {
+                let is_rejected = decided.contains(&(entry.submission, &part));
+                if is_rejected && releases.is_match(&part, &entry.result) {
+                    ledger.forget(&member.id, &part);
+                }
             }
         }
     }
@@ -164,16 +165,22 @@ pub fn record_decision(
     student: &Student,
     arguments: &SettleArguments,
 ) -> Result<Vec<String>, CliError> {
-    let selected = student.parts.iter().filter(|(name, _)| is_selected(name, &arguments.part));
-    let ungraded: Vec<_> = selected.filter(|(_, part)| part.has_ungraded_tests()).collect();
-    let decisions = ungraded.iter().map(|(name, part)| Decision {
-        submission: student.id.clone(),
-        part: Some((*name).clone()),
-        files: part.files.clone(),
-        notes: part.notes.clone(),
-        verdict: arguments.verdict,
-        reason: arguments.reason.clone().unwrap_or_default(),
-    });
+    let mut parts = Vec::new();
+    let mut decisions = Vec::new();
+    for (name, part) in &student.parts {
+        if !is_selected(name, &arguments.part) || !part.has_ungraded_tests() {
+            continue;
+        }
+        parts.push(name.clone());
+        decisions.push(Decision {
+            submission: student.id.clone(),
+            part: Some(name.clone()),
+            files: part.files.clone(),
+            notes: part.notes.clone(),
+            verdict: arguments.verdict,
+            reason: arguments.reason.clone().unwrap_or_default(),
+        });
+    }
     Decisions::add(store, decisions)?;
-    Ok(ungraded.into_iter().map(|(name, _)| name.clone()).collect())
+    Ok(parts)
 }

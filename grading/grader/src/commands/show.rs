@@ -46,53 +46,55 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
 /// Returns an error if nobody matches, or if several people do. The message lists the candidates.
 pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     let gradebook = Gradebook::load(store)?;
-    // A group's submission often has the ID of one of its members. In that case the name refers to
-    // the member, not the group.
     let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
-    let is_selected =
-        |row: &&Row| row.member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(name));
+
+    // Try the name as a submission's ID, unless it is a student's. A group's submission often has
+    // the ID of one of its members, and the name then refers to that member.
     if index.resolve_id(name).is_none() {
-        let matches: Vec<Row> = gradebook.rows.iter().filter(is_selected).cloned().collect();
-        if !matches.is_empty() {
-            return Ok(matches);
+        let mut owners = gradebook.rows.clone();
+        owners.retain(|row| {
+            row.member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(name))
+        });
+        if !owners.is_empty() {
+            return Ok(owners);
         }
     }
-    let mut matches = index.resolve_name(name);
-    if matches.is_empty() {
-        matches = (0..gradebook.rows.len())
-            .filter(|index| has_name(&gradebook.rows[*index], name))
-            .collect();
+
+    // Try it as the ID or name of a student or group, and then as part of a student's name.
+    let positions = index.resolve_name(name);
+    let matches: Vec<Row> = if positions.is_empty() {
+        gradebook.rows.iter().filter(|row| has_name(row, name)).cloned().collect()
+    } else {
+        positions.into_iter().map(|position| gradebook.rows[position].clone()).collect()
+    };
+    let Some(first) = matches.first() else {
+        return Err(unknown_student_error(store, name, &gradebook));
+    };
+
+    // Only a group's name may stand for several students.
+    let group = &first.member.group;
+    let is_group = !group.is_empty() && normalize(group) == normalize(name);
+    if matches.len() > 1 && !is_group {
+        let ids: Vec<String> = matches.iter().map(|row| row.member.display_name()).collect();
+        return Err(CliError::usage(format!(
+            "`{name}` is ambiguous: it could be {}. Specify one of them",
+            ids.join(" or ")
+        )));
     }
-    let matches: Vec<Row> =
-        matches.into_iter().map(|index| gradebook.rows[index].clone()).collect();
-    match &matches[..] {
-        [] => {}
-        [_] => return Ok(matches),
-        // A group name expands to all of its members.
-        [first, ..]
-            if !first.member.group.is_empty()
-                && normalize(&first.member.group) == normalize(name) =>
-        {
-            return Ok(matches);
-        }
-        matching_rows => {
-            let ids: Vec<String> =
-                matching_rows.iter().map(|row| row.member.display_name()).collect();
-            return Err(CliError::usage(format!(
-                "`{name}` is ambiguous: it could be {}. Specify one of them",
-                ids.join(" or ")
-            )));
-        }
-    }
-    let known_ids: Vec<String> = gradebook.rows.into_iter().map(|row| row.member.id).collect();
+    Ok(matches)
+}
+
+/// Reports that nobody has this name, and suggests similar IDs.
+fn unknown_student_error(store: &Store, name: &str, gradebook: &Gradebook) -> CliError {
+    let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
     let suggestions = suggest::nearest(name, &known_ids).join(" or ");
     let hint = if suggestions.is_empty() {
         String::new()
     } else {
         format!("; did you mean {suggestions}?")
     };
-    Err(CliError::usage(format!("unknown student `{name}` in {}{hint}", store.path.display())))
+    CliError::usage(format!("unknown student `{name}` in {}{hint}", store.path.display()))
 }
 
 /// Returns whether all these words occur in the student's name. Often the last name is enough.
@@ -134,29 +136,17 @@ fn find<'a>(student: &'a Student, prefix: &str) -> Result<&'a TestResult, CliErr
 /// Returns the points, the first failure in full, and the number of other tests that did not pass.
 fn overview(row: &Row) -> String {
     let student = &row.student;
-    let points = labs([student]).into_iter().map(|lab| {
-        let points = row.points(lab);
-        let ungraded_note = if points.ungraded > 0.0 {
-            format!(" ({} not graded)", format_points(points.ungraded))
-        } else {
-            String::new()
-        };
-        format!(
-            "{} {} of {}{ungraded_note}",
-            lab_title(lab, [student], &row.rubric.parts),
-            format_points(points.points),
-            format_points(points.max)
-        )
-    });
-
     let name = row.member.display_name();
-    let mut out = format!("{name}: {}\n", points.collect::<Vec<_>>().join(", "));
     if student.parts.is_empty() {
         return format!("{name}: nothing was submitted.\n");
     }
+
+    let points: Vec<String> = labs([student]).into_iter().map(|lab| lab_points(row, lab)).collect();
+    let mut out = format!("{name}: {}\n", points.join(", "));
     for note in row.remarks() {
         out.push_str(&format!("note: {}\n", single_line(&note)));
     }
+
     let problems: Vec<&TestResult> =
         student.results().filter(|result| result.status != Status::Passed).collect();
     let Some(first) = student.first_problem().or(problems.first().copied()) else {
@@ -164,6 +154,8 @@ fn overview(row: &Row) -> String {
         return out;
     };
     out.push_str(&format!("\n{}", describe_failure(first)));
+
+    // Count the other problems by part, which is the first word of a test's name.
     let mut parts: BTreeMap<&str, usize> = BTreeMap::new();
     for other in problems.iter().filter(|other| other.test != first.test) {
         *parts.entry(other.test.split('_').next().unwrap_or_default()).or_default() += 1;
@@ -179,6 +171,18 @@ fn overview(row: &Row) -> String {
         ));
     }
     out
+}
+
+/// Describes a student's points in a lab, for example `lab2 20 of 25 (5 not graded)`.
+fn lab_points(row: &Row, lab: &str) -> String {
+    let points = row.points(lab);
+    let title = lab_title(lab, [&row.student], &row.rubric.parts);
+    let mut text =
+        format!("{title} {} of {}", format_points(points.points), format_points(points.max));
+    if points.ungraded > 0.0 {
+        text += &format!(" ({} not graded)", format_points(points.ungraded));
+    }
+    text
 }
 
 /// Returns the report that the student's own kit would print.

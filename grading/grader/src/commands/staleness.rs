@@ -1,5 +1,5 @@
 //! Finds out whether the kit, the lists or the submissions have changed since the last run.
-//! Commands that hand grades on check this first.
+//! Commands that export or publish grades check this first.
 
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
@@ -10,6 +10,9 @@ use labs::error::CliError;
 use labs::upgrade::kit_record;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+/// The name under which the kit appears in [`Changes::shared`], next to the names of files.
+const KIT_INPUT: &str = "the kit";
 
 impl Inputs {
     /// Records the inputs of a run. `submissions` has the hashes of their lab files.
@@ -36,45 +39,61 @@ fn hash_file(path: &Path) -> Option<String> {
 /// count as unchanged. With `only`, no other submission is read.
 pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
     let mut state = RunState::load(store)?;
-    let mut changes = Changes { shared: Vec::new(), ..state.changes.clone() };
-    for (path, old) in &state.inputs.lists {
-        if hash_file(path).is_some_and(|new| Some(new) != *old) {
-            changes
-                .shared
-                .push(path.file_name().unwrap_or_default().to_string_lossy().into_owned());
-        }
+    let changes = find_changes(store, &state, only)?;
+    if changes == state.changes {
+        return Ok(());
     }
 
-    if let Ok(kit) = Kit::discover() {
-        let students = store.students()?;
-        let mut results = students.iter().flat_map(|student| student.parts.values());
-        if !students.is_empty() && results.all(|result| result.conditions.kit != kit.version) {
-            changes.shared.push("the kit".to_owned());
-        }
-        let submissions =
-            intake::find(&state.inputs.class).map(|class| class.submissions).unwrap_or_default();
-        for submission in
-            submissions.iter().filter(|submission| only.is_none_or(|id| id == submission.id))
-        {
-            let files = hash(&intake::extract(submission, &kit.student_files).files);
-            if state.inputs.submissions.get(&submission.id) == Some(&files) {
-                changes.submissions.remove(&submission.id);
-            } else {
-                changes.submissions.insert(submission.id.clone());
-            }
-        }
+    // Record the changes. Failure is not an error, so that a read-only folder can be exported.
+    state.changes = changes;
+    if let Err(error) = state.save(store) {
+        note!("the grades may be stale, but their files will not say so: {error}");
+        return Ok(());
     }
 
-    if changes != state.changes {
-        state.changes = changes;
-        if let Err(error) = state.save(store) {
-            // A read-only folder can still be exported.
-            note!("the grades may be stale, but their files will not say so: {error}");
-        } else if !state.inputs.submissions.is_empty() {
-            // Not for the grades of an earlier release: `rehearse` compares with what that release
-            // wrote.
-            summary::write(&Store::create(&store.path)?)?;
-        }
+    // Rewrite the grades with a warning. Those of earlier releases, which recorded no inputs, stay
+    // as they are, because `rehearse` compares with what that release wrote.
+    if !state.inputs.submissions.is_empty() {
+        summary::write(&Store::create(&store.path)?)?;
     }
     Ok(())
+}
+
+/// Compares the current inputs with those of the last run.
+fn find_changes(store: &Store, state: &RunState, only: Option<&str>) -> Result<Changes, CliError> {
+    // A submission that is not read below keeps its status from the last check.
+    let mut changes =
+        Changes { shared: Vec::new(), submissions: state.changes.submissions.clone() };
+
+    // Compare the course file, the rubric and the lists.
+    for (path, recorded_hash) in &state.inputs.lists {
+        let current_hash = hash_file(path);
+        if current_hash.is_some() && current_hash != *recorded_hash {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            changes.shared.push(name.into_owned());
+        }
+    }
+
+    // The kit has changed if there are results, but none from this version.
+    let Ok(kit) = Kit::discover() else { return Ok(changes) };
+    let students = store.students()?;
+    let mut results = students.iter().flat_map(|student| student.parts.values());
+    if !students.is_empty() && results.all(|result| result.conditions.kit != kit.version) {
+        changes.shared.push(KIT_INPUT.to_owned());
+    }
+
+    // Compare each submission's lab files.
+    let Ok(class) = intake::find(&state.inputs.class) else { return Ok(changes) };
+    for submission in &class.submissions {
+        if only.is_some_and(|id| id != submission.id) {
+            continue;
+        }
+        let current_hash = hash(&intake::extract(submission, &kit.student_files).files);
+        if state.inputs.submissions.get(&submission.id) == Some(&current_hash) {
+            changes.submissions.remove(&submission.id);
+        } else {
+            changes.submissions.insert(submission.id.clone());
+        }
+    }
+    Ok(changes)
 }

@@ -41,8 +41,8 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
         Some(class) => {
             let contents = intake::find(class).map_err(CliError::usage)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
-            let student_rows = summary::for_students(&store, &gradebook)?;
-            write_upload_archive(&gradebook, (&student_rows, &pages), &contents.submissions, path)
+            let feedback = Feedback { rows: summary::for_students(&store, &gradebook)?, pages };
+            write_upload_archive(&gradebook, &feedback, &contents.submissions, path)
         }
     }
 }
@@ -139,11 +139,18 @@ fn index_csv(rows: &[Row], names: &[String]) -> anyhow::Result<Vec<u8>> {
     Ok(writer.into_inner()?)
 }
 
-/// Writes an archive that can be uploaded to the platform. `student_rows` contains the rows as
-/// students see them, with their pages.
+/// What each student may see, in the order of the gradebook's rows.
+struct Feedback {
+    /// The grades without hidden and unpublished results.
+    rows: Vec<Row>,
+    /// The pages that show them.
+    pages: Vec<Vec<u8>>,
+}
+
+/// Writes an archive that can be uploaded to the platform.
 fn write_upload_archive(
     gradebook: &Gradebook,
-    student_rows: (&[Row], &[Vec<u8>]),
+    feedback: &Feedback,
     submissions: &[Submission],
     path: &Path,
 ) -> Result<ExitCode, CliError> {
@@ -156,7 +163,7 @@ fn write_upload_archive(
     for submission in submissions {
         let Some(path) = submission.feedback_path() else { continue };
         let readers = readers(&index, gradebook, submission);
-        let Some(page) = page_for(gradebook, student_rows, &readers) else { continue };
+        let Some(page) = page_for(gradebook, feedback, &readers) else { continue };
         recipients.extend(readers);
         archive.insert(path, page);
         instructions.insert(upload_instructions(submission.platform));
@@ -216,42 +223,53 @@ fn readers(index: &Index, gradebook: &Gradebook, submission: &Submission) -> BTr
     if !readers.is_empty() {
         return readers;
     }
-    let is_counted =
-        |index: &usize| gradebook.rows[*index].member.submission.as_ref() == Some(&submission.id);
-    (0..gradebook.rows.len()).filter(is_counted).collect()
+
+    // If the submitters are unknown, use the students for whom the submission counts.
+    let rows = &gradebook.rows;
+    (0..rows.len())
+        .filter(|row| rows[*row].member.submission.as_ref() == Some(&submission.id))
+        .collect()
 }
 
 /// Returns the page for these people. A group's page omits anything that concerns only one member.
 fn page_for(
     gradebook: &Gradebook,
-    (rows, pages): (&[Row], &[Vec<u8>]),
+    feedback: &Feedback,
     readers: &BTreeSet<usize>,
 ) -> Option<Vec<u8>> {
     let first = *readers.first()?;
-    let others = readers.iter().skip(1);
-    let mut shared_row = rows.get(first)?.clone();
+    let mut shared_row = feedback.rows.get(first)?.clone();
     if readers.len() == 1 {
-        return pages.get(first).cloned();
+        return feedback.pages.get(first).cloned();
     }
-    let is_same = |adjustment: &Adjustment, other: &Adjustment| {
-        (&adjustment.part, adjustment.points, &adjustment.reason)
-            == (&other.part, other.points, &other.reason)
-    };
-    for other in others.filter_map(|index| rows.get(*index)) {
-        shared_row
-            .adjustments
-            .retain(|adjustment| other.adjustments.iter().any(|entry| is_same(adjustment, entry)));
-        shared_row.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
-        shared_row.late.retain(|part, cost| other.late.get(part) == Some(cost));
-        shared_row.late_days = None;
-        // Extensions are private, and a member may keep the work of a former team.
-        let Row { member, student, .. } = &mut shared_row;
-        member.timing.retain(|part, timing| other.member.timing.get(part) == Some(timing));
-        student
-            .parts
-            .retain(|part, _| member.submission_for(part) == other.member.submission_for(part));
+
+    for other in readers.iter().skip(1).filter_map(|index| feedback.rows.get(*index)) {
+        keep_common(&mut shared_row, other);
     }
     let group = &shared_row.member.group;
     shared_row.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
-    Some(page::student(&shared_row, !gradebook.rubric.hidden.is_empty()).into_bytes())
+    let has_hidden_tests = !gradebook.rubric.hidden.is_empty();
+    Some(page::student(&shared_row, has_hidden_tests).into_bytes())
+}
+
+/// Removes everything from `row` that does not apply to the `other` member of the group too.
+fn keep_common(row: &mut Row, other: &Row) {
+    row.adjustments.retain(|own| other.adjustments.iter().any(|theirs| is_same(own, theirs)));
+
+    // Extensions, and the penalties and late days that depend on them, are private.
+    row.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
+    row.member.timing.retain(|part, timing| other.member.timing.get(part) == Some(timing));
+    row.late.retain(|part, cost| other.late.get(part) == Some(cost));
+    row.late_days = None;
+
+    // A member may still have the points of a former team's work.
+    let Row { member, student, .. } = row;
+    student
+        .parts
+        .retain(|part, _| member.submission_for(part) == other.member.submission_for(part));
+}
+
+/// Returns whether two adjustments are the same, apart from the student and the date.
+fn is_same(left: &Adjustment, right: &Adjustment) -> bool {
+    left.part == right.part && left.points == right.points && left.reason == right.reason
 }

@@ -1,6 +1,6 @@
 //! Sanitizes untrusted text for files that other programs read.
 
-/// Removes terminal and bidirectional control characters.
+/// Replaces terminal and bidirectional control characters with U+FFFD, and `\r\n` with `\n`.
 pub fn sanitize(text: &str) -> String {
     let replace_control = |ch: char| match ch {
         '\n' | '\t' => ch,
@@ -19,7 +19,8 @@ pub fn single_line(text: &str) -> String {
     sanitize(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns plain text, truncated to at most `max_chars` characters.
+/// Returns the first `max_chars` characters of the sanitized text. If there are more, a line that
+/// says so is appended.
 pub fn truncate(text: &str, max_chars: usize) -> String {
     let text = sanitize(text);
     match text.char_indices().nth(max_chars) {

@@ -7,6 +7,7 @@ mod returned;
 
 use crate::cli::ExamArguments;
 use crate::commands::show;
+use crate::grades::gradebook::Row;
 use crate::grades::store::Store;
 use crate::intake::CRATES_DIR;
 use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, student_seed, submitted_rows};
@@ -47,119 +48,203 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     if let Some(returned) = &arguments.returned {
         return returned::main(&store, &part, returned, arguments);
     }
+
     let rows = submitted_rows(&store, &arguments.student, &part)?;
-    let mut extra_minutes = BTreeMap::new();
-    for (student, minutes) in &arguments.extra {
-        extra_minutes
-            .extend(show::rows(&store, student)?.into_iter().map(|row| (row.member.id, *minutes)));
-    }
-    let generator = QuizGenerator::new()?;
-    let out =
-        std::path::absolute(&arguments.out).map_err(|error| write_error(&arguments.out, &error))?;
-    let solutions = solutions_folder(&out);
-    for folder in [&out, &solutions] {
-        std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
-    }
-    // An exam uses the starter's cargo configuration instead of the grader's.
-    let settings = generator
-        .kit
-        .starter
-        .get(CONFIG_FILE)
-        .map(|text| String::from_utf8_lossy(text).into_owned());
-    let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
-    let is_released = store.released_parts(&generator.kit)?.contains(&part);
+    let extra_minutes = extra_minutes(&store, arguments)?;
+    let exam = Exam::new(&store, &part, arguments)?;
+    let cargo_config = exam.cargo_config();
+
     let mut needs_crates = arguments.vendor;
     let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
-        let folder = out.join(id);
-        let solution = solutions.join(format!("{id}.txt"));
-        let minutes = arguments.minutes + extra_minutes.get(id).copied().unwrap_or_default();
-        let header =
-            format!("Made of {}\n", cache_key(row, &part, &generator.kit.version, arguments.seed));
+        let folder = exam.out.join(id);
+
+        // Keep the folders of an earlier run of this command, and create the others.
         if folder.exists() {
-            if !std::fs::read_to_string(&solution)
-                .is_ok_and(|existing| existing.starts_with(&header))
-            {
-                return Err(CliError::usage(format!(
-                    "{} was created for a different part, submission, kit or --seed. Choose a \
-                     different folder with --out, or delete it",
-                    folder.display()
-                )));
-            }
+            exam.check_existing(row)?;
             note!("{} of {}: {id} already has a folder; keeping it", number + 1, rows.len());
         } else {
             note!("{} of {}: {id}", number + 1, rows.len());
-            // The folder is renamed when it is complete, so an interrupted command can resume.
-            let partial_folder = out.join(format!("{id}.part"));
-            if partial_folder.exists() {
-                std::fs::remove_dir_all(&partial_folder)
-                    .map_err(|error| write_error(&partial_folder, &error))?;
-            }
-            let seed = student_seed(id, arguments.seed);
-            let bug = match plant_bug(
-                &generator,
-                &generator.checkout(&store, row)?,
-                &part,
-                &partial_folder,
-                seed,
-            )? {
-                Ok(bug) => bug,
-                Err(error) if !is_released => {
-                    fallbacks.push((id.as_str(), error));
+            if let Some(fallback) = exam.create_folder(row)? {
+                fallbacks.push(fallback);
+                if !exam.is_released {
                     continue;
                 }
-                // Students without working code get the released solution with a planted bug.
-                Err(error) => {
-                    fallbacks.push((id.as_str(), error));
-                    plant_bug(
-                        &generator,
-                        &generator.checkout_solution(&part)?,
-                        &part,
-                        &partial_folder,
-                        seed,
-                    )?
-                    .map_err(CliError::failed)?
-                }
-            };
-            write(&solution, &(header + &bug))?;
-            write(&partial_folder.join(ANSWER_FILE), "")?;
-            std::fs::rename(&partial_folder, &folder)
-                .map_err(|error| write_error(&folder, &error))?;
+            }
         }
-        write(&folder.join(CONFIG_FILE), &settings)?;
+
+        // Write the settings and instructions every time, because the options may have changed.
+        let minutes = arguments.minutes + extra_minutes.get(id).copied().unwrap_or_default();
+        write(&folder.join(CONFIG_FILE), &cargo_config)?;
         write(&folder.join(TASK_FILE), &instructions(&part, minutes))?;
-        if std::mem::take(&mut needs_crates) {
-            vendor(&folder, &out.join(CRATES_DIR))?;
+
+        // All students share one copy of the crates.
+        if needs_crates {
+            vendor(&folder, &exam.out.join(CRATES_DIR))?;
+            needs_crates = false;
         }
     }
-    let out_path = out.display();
-    say!(
-        "{out_path} contains {} student folders, each with instructions in {TASK_FILE}. {} \
-         describes the bugs; do not distribute it.",
-        rows.len() - if is_released { 0 } else { fallbacks.len() },
-        solutions.display()
-    );
-    if arguments.vendor {
-        say!(
-            "On machines without network access, also copy {out_path}/{CRATES_DIR} next to the \
-             student's folder."
-        );
-    }
-    say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
-    for (id, reason) in &fallbacks {
-        say!(
-            "{id} gets {}: {reason:#}",
-            if is_released { "the released solution" } else { "no folder" }
-        );
-    }
-    if !is_released && !fallbacks.is_empty() {
-        say!(
-            "Their exams would contain the solutions up to {part}, which are not released. To hand \
-             those out, run `cargo grade release {part}` and then this command again."
-        );
-    }
+
+    exam.report(rows.len(), &fallbacks);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the extra time of each student, by ID. A group's applies to all of its members.
+fn extra_minutes(
+    store: &Store,
+    arguments: &ExamArguments,
+) -> Result<BTreeMap<String, u32>, CliError> {
+    let mut extra_minutes = BTreeMap::new();
+    for (name, minutes) in &arguments.extra {
+        for row in show::rows(store, name)? {
+            extra_minutes.insert(row.member.id, *minutes);
+        }
+    }
+    Ok(extra_minutes)
+}
+
+/// An exam that is being created.
+struct Exam<'a> {
+    store: &'a Store,
+    part: &'a str,
+    arguments: &'a ExamArguments,
+    generator: QuizGenerator,
+    /// The folder with one folder per student.
+    out: PathBuf,
+    /// The folder with the descriptions of the bugs.
+    solutions: PathBuf,
+    /// Whether the part's solution is released, so that it can replace a student's code.
+    is_released: bool,
+}
+
+/// A student in whose own code no bug could be planted.
+struct Fallback {
+    id: String,
+    reason: anyhow::Error,
+}
+
+impl<'a> Exam<'a> {
+    /// Builds the program that plants bugs, and creates the output folders.
+    fn new(
+        store: &'a Store,
+        part: &'a str,
+        arguments: &'a ExamArguments,
+    ) -> Result<Exam<'a>, CliError> {
+        let generator = QuizGenerator::new()?;
+        let out = std::path::absolute(&arguments.out)
+            .map_err(|error| write_error(&arguments.out, &error))?;
+        let solutions = solutions_folder(&out);
+        for folder in [&out, &solutions] {
+            std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
+        }
+
+        let is_released = store.released_parts(&generator.kit)?.iter().any(|name| name == part);
+        Ok(Exam { store, part, arguments, generator, out, solutions, is_released })
+    }
+
+    /// Returns the cargo configuration for students: the starter's instead of the grader's.
+    fn cargo_config(&self) -> String {
+        let mut config = match self.generator.kit.starter.get(CONFIG_FILE) {
+            Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+            None => String::new(),
+        };
+        if self.arguments.vendor {
+            config += VENDOR_CONFIG;
+        }
+        config
+    }
+
+    /// Returns the path of the file that describes a student's bug.
+    fn solution_path(&self, row: &Row) -> PathBuf {
+        self.solutions.join(format!("{}.txt", row.member.id))
+    }
+
+    /// Returns the first line of that file, which identifies what the exam was created from.
+    fn solution_header(&self, row: &Row) -> String {
+        let key = cache_key(row, self.part, &self.generator.kit.version, self.arguments.seed);
+        format!("Made of {key}\n")
+    }
+
+    /// Fails if a student's existing folder belongs to a different exam.
+    fn check_existing(&self, row: &Row) -> Result<(), CliError> {
+        let solution = std::fs::read_to_string(self.solution_path(row)).unwrap_or_default();
+        if solution.starts_with(&self.solution_header(row)) {
+            return Ok(());
+        }
+        Err(CliError::usage(format!(
+            "{} was created for a different part, submission, kit or --seed. Choose a different \
+             folder with --out, or delete it",
+            self.out.join(&row.member.id).display()
+        )))
+    }
+
+    /// Creates a student's folder with a planted bug. If their own code cannot be used, returns
+    /// why. They then get the released solution, or no folder if there is none.
+    fn create_folder(&self, row: &Row) -> Result<Option<Fallback>, CliError> {
+        let Exam { store, part, generator, .. } = self;
+        let id = &row.member.id;
+
+        // Work in a temporary folder, so that an interrupted command can resume.
+        let partial_folder = self.out.join(format!("{id}.part"));
+        if partial_folder.exists() {
+            std::fs::remove_dir_all(&partial_folder)
+                .map_err(|error| write_error(&partial_folder, &error))?;
+        }
+
+        let seed = student_seed(id, self.arguments.seed);
+        let own_code = generator.checkout(store, row)?;
+        let mut fallback = None;
+        let bug = match plant_bug(generator, &own_code, part, &partial_folder, seed)? {
+            Ok(bug) => bug,
+            Err(reason) => {
+                fallback = Some(Fallback { id: id.clone(), reason });
+                if !self.is_released {
+                    return Ok(fallback);
+                }
+                let solution = generator.checkout_solution(part)?;
+                plant_bug(generator, &solution, part, &partial_folder, seed)?
+                    .map_err(CliError::failed)?
+            }
+        };
+
+        write(&self.solution_path(row), &(self.solution_header(row) + &bug))?;
+        write(&partial_folder.join(ANSWER_FILE), "")?;
+        let folder = self.out.join(id);
+        std::fs::rename(&partial_folder, &folder).map_err(|error| write_error(&folder, &error))?;
+        Ok(fallback)
+    }
+
+    /// Tells the instructor what was created, and what to do next.
+    fn report(&self, student_count: usize, fallbacks: &[Fallback]) {
+        let part = self.part;
+        let out_path = self.out.display();
+        let without_folder = if self.is_released { 0 } else { fallbacks.len() };
+        say!(
+            "{out_path} contains {} student folders, each with instructions in {TASK_FILE}. {} \
+             describes the bugs; do not distribute it.",
+            student_count - without_folder,
+            self.solutions.display()
+        );
+        if self.arguments.vendor {
+            say!(
+                "On machines without network access, also copy {out_path}/{CRATES_DIR} next to \
+                 the student's folder."
+            );
+        }
+        say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
+
+        let replacement = if self.is_released { "the released solution" } else { "no folder" };
+        for Fallback { id, reason } in fallbacks {
+            say!("{id} gets {replacement}: {reason:#}");
+        }
+        if without_folder > 0 {
+            say!(
+                "Their exams would contain the solutions up to {part}, which are not released. To \
+                 hand those out, run `cargo grade release {part}` and then this command again."
+            );
+        }
+    }
 }
 
 /// Returns the folder that holds the bug descriptions. It is not given to students.
@@ -220,11 +305,13 @@ fn plant_bug(
     let folder = folder.to_string_lossy();
     let seed = seed.to_string();
     let arguments = [part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES];
-    if let (_, Err(error)) = generator.run(&generator.hunt, &arguments, checkout)? {
+    let planted = generator.run(&generator.hunt, &arguments, checkout)?;
+    if let Err(error) = planted.result {
         return Ok(Err(error));
     }
-    let (bug, result) = generator.run(&generator.hunt, &[part, "--reveal"], checkout)?;
-    // The folder exists by now, so the exam cannot fall back to the solution.
-    result.context("cannot describe the planted bug")?;
-    Ok(Ok(bug))
+
+    // A failure is fatal from here on. The folder exists, so the solution cannot replace it.
+    let revealed = generator.run(&generator.hunt, &[part, "--reveal"], checkout)?;
+    revealed.result.context("cannot describe the planted bug")?;
+    Ok(Ok(revealed.stdout))
 }

@@ -28,8 +28,9 @@ pub(super) fn main(
     let solutions = solutions_folder(&arguments.out);
     // Exam code differs from the submissions, so its results are stored in a separate folder.
     let grades = grades_folder(&solutions);
-    // An exam takes place after the deadline. It asks for the tests in its folder: no secret ones,
-    // but the dropped ones, which may be all that find the planted bug.
+
+    // Grade without the course's rules. Its deadlines have passed, its secret tests are not in the
+    // exam folder, and a test that it drops may be the only one that finds the planted bug.
     let kit = Kit::discover()?.without_course()?;
     let run = RunArguments {
         class: returned_dir.to_owned(),
@@ -39,6 +40,7 @@ pub(super) fn main(
     };
     let _ = class::grade(kit, &run)?;
 
+    // Award the points to each student whose code passes all tests.
     let mut ungraded_count = 0;
     say!("");
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {
@@ -66,18 +68,9 @@ pub(super) fn main(
         };
         add(store, &student, part, points, &verdict)?;
         say!("{student}: {} points, {verdict}", format_points(points));
-        let read_text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
-        let answer =
-            naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
-        let answer_text = answer.map(read_text).unwrap_or_default();
-        let solution = read_text(solutions.join(format!("{id}.txt")));
-        if !answer_text.trim().is_empty() {
-            say!("  their answer: {}", answer_text.trim());
-        }
-        for line in solution.lines().filter(|line| is_changed(line)) {
-            say!("  {}", line.trim_start());
-        }
+        print_answer(returned_dir, &solutions, id)?;
     }
+
     summary::write(store)?;
     if ungraded_count > 0 {
         say!(
@@ -86,6 +79,23 @@ pub(super) fn main(
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints a student's description of the bug next to the lines that were actually changed.
+fn print_answer(returned_dir: &Path, solutions: &Path, id: &str) -> Result<(), CliError> {
+    let path = naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
+    if let Some(path) = path
+        && let Ok(answer) = tracecheck::text::read(path)
+        && !answer.trim().is_empty()
+    {
+        say!("  their answer: {}", answer.trim());
+    }
+
+    let solution = tracecheck::text::read(solutions.join(format!("{id}.txt"))).unwrap_or_default();
+    for line in solution.lines().filter(|line| is_changed(line)) {
+        say!("  {}", line.trim_start());
+    }
+    Ok(())
 }
 
 /// Adds these points, unless the student already has points from this exam. If an earlier run

@@ -102,17 +102,15 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let part = arguments.part.to_lowercase();
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks are validated by a test");
+    let part_tasks: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
     std::fs::create_dir_all(&arguments.out).map_err(|error| {
         CliError::usage(format!("cannot create {}: {error}", arguments.out.display()))
     })?;
     let kit = Kit::discover()?;
     let is_released = store.released_parts(&kit)?.contains(&part);
-    // Questions also depend on the quiz itself, and on the reference solution that they compare the
-    // code with.
-    let quiz = labs::fingerprint::hash_files(&kit.starter, |path| {
-        QUIZ_DIRS.iter().any(|folder| path.starts_with(folder))
-    })?;
-    let version = format!("{}-{quiz}-{}", kit.version, hash(&kit.reference));
+
+    // Load the questions that an earlier run has generated from the same inputs.
+    let version = questions_version(&kit)?;
     let count = arguments.questions.get();
     let mut cache = QuestionCache::load(&store, &arguments.out, &rows, |row| {
         format!("{count} {}", cache_key(row, &part, &version, arguments.seed))
@@ -120,12 +118,12 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     if cache.count() > 0 {
         note!("{} of {} already have questions", cache.count(), rows.len());
     }
-    // Nothing is built if all students already have questions.
+
+    // The generator is built on first use, so nothing is built if all students have questions.
     let mut generator = None;
     let mut without_questions = 0;
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
-        // A student gets the same questions even if their sheet is generated separately later.
         let seed = student_seed(id, arguments.seed);
         let questions = cache.get_or_create(number, id, |used_keys| {
             note!("{} of {}: {id}", number + 1, rows.len());
@@ -133,29 +131,13 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
                 Some(generator) => generator,
                 empty_slot => empty_slot.insert(QuizGenerator::new()?),
             };
-            let folder = generator.checkout(&store, row)?;
-            let list = &generator.kit.student_files;
-            let topic =
-                list.part(&part).and_then(|part| part.scripts_for.as_ref()).unwrap_or(&part);
-            let questions = generator.questions(&folder, &[topic], count, seed, used_keys)?;
-            let is_correct = row.student.parts[&part]
-                .results
-                .iter()
-                .all(|result| result.status == Status::Passed);
-            if questions.as_ref().is_ok_and(|questions| questions.len() == count)
-                || !is_correct
-                || !list.part(topic).is_some_and(Part::is_core)
-            {
-                return Ok(questions);
-            }
-            // A single step may depend on hash order or a clock. In the tests' own runs, the seed
-            // determines those.
-            Ok(generator
-                .questions(&folder, &[topic, "--runs"], count, seed, used_keys)?
-                .or(questions))
+            generator.questions_for(&store, row, &part, count, seed, used_keys)
         })?;
-        without_questions += usize::from(questions.is_err());
-        let part_tasks: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
+        if questions.is_err() {
+            without_questions += 1;
+        }
+
+        // Write the student's sheet.
         let task = part_tasks.get(seed as usize % part_tasks.len().max(1)).copied();
         let is_solution =
             kit.is_solution(&part, &store.load_files(&row.student.parts[&part].files)?);
@@ -165,6 +147,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         std::fs::write(&file, sheet.html())
             .with_context(|| format!("cannot write {}", file.display()))?;
     }
+
     say!(
         "{} contains sheets for {} students, ready to print or read on screen.",
         arguments.out.display(),
@@ -177,6 +160,15 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the version of everything but a student's code that questions depend on: the kit, the
+/// quiz itself, and the reference solution that it compares the code with.
+fn questions_version(kit: &Kit) -> Result<String, CliError> {
+    let quiz = labs::fingerprint::hash_files(&kit.starter, |path| {
+        QUIZ_DIRS.iter().any(|folder| path.starts_with(folder))
+    })?;
+    Ok(format!("{}-{quiz}-{}", kit.version, hash(&kit.reference)))
 }
 
 /// Returns the grades of the students who submitted this part, restricted to `students` if any are
@@ -219,10 +211,19 @@ fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, 
     if kit.student_files.part(part).is_some_and(Part::is_core) {
         code.retain(|path, _| path.starts_with(CORE_DIR));
         let path = format!("{CORE_DIR}guided.rs");
-        let dispatcher = kit.starter.get(&path).filter(|_| !code.contains_key(OWN_CORE)).cloned();
-        code.extend(dispatcher.map(|bytes| (path, bytes)));
+        if !code.contains_key(OWN_CORE)
+            && let Some(dispatcher) = kit.starter.get(&path)
+        {
+            code.insert(path, dispatcher.clone());
+        }
     }
     Ok(code)
+}
+
+/// What `quiz` or `hunt` printed, and whether it succeeded.
+pub(crate) struct ToolOutput {
+    pub(crate) stdout: String,
+    pub(crate) result: anyhow::Result<()>,
 }
 
 /// Generates questions about submissions and plants bugs in them.
@@ -276,7 +277,7 @@ impl QuizGenerator {
     }
 
     /// Runs `quiz` or `hunt` on the code in this folder. Programs built from that code run in the
-    /// sandbox. Returns the program's output, and whether it succeeded.
+    /// sandbox.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -285,7 +286,7 @@ impl QuizGenerator {
         program: &Path,
         arguments: &[&str],
         folder: &Path,
-    ) -> Result<(String, anyhow::Result<()>), CliError> {
+    ) -> Result<ToolOutput, CliError> {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(folder).stdin(Stdio::null());
         command.env("CARGO_BUILD_WARNINGS", "warn");
@@ -294,7 +295,38 @@ impl QuizGenerator {
             command.output().with_context(|| format!("cannot start {}", program.display()))?;
         let result =
             if output.status.success() { Ok(()) } else { Err(command_error(&command, &output)) };
-        Ok((String::from_utf8_lossy(&output.stdout).into_owned(), result))
+        Ok(ToolOutput { stdout: String::from_utf8_lossy(&output.stdout).into_owned(), result })
+    }
+
+    /// Checks out a student's code and returns questions about a part, or why there are none.
+    fn questions_for(
+        &self,
+        store: &Store,
+        row: &Row,
+        part: &str,
+        count: usize,
+        seed: u64,
+        used_keys: &mut BTreeSet<QuestionKey>,
+    ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
+        let folder = self.checkout(store, row)?;
+
+        // A part that consists of scripts gets questions about the part that they are for.
+        let student_files = &self.kit.student_files;
+        let topic =
+            student_files.part(part).and_then(|part| part.scripts_for.as_deref()).unwrap_or(part);
+        let questions = self.questions(&folder, &[topic], count, seed, used_keys)?;
+
+        let has_enough = questions.as_ref().is_ok_and(|questions| questions.len() == count);
+        let results = &row.student.parts[part].results;
+        let is_correct = results.iter().all(|result| result.status == Status::Passed);
+        if has_enough || !is_correct || !student_files.part(topic).is_some_and(Part::is_core) {
+            return Ok(questions);
+        }
+
+        // A correct core gave too few questions, so ask about the tests' runs instead. A single
+        // step may depend on hash order or a clock, but in a run the seed determines those.
+        let about_runs = self.questions(&folder, &[topic, "--runs"], count, seed, used_keys)?;
+        Ok(about_runs.or(questions))
     }
 
     /// Returns questions about the submission in this folder, avoiding those in `used_keys`, or an
@@ -319,8 +351,9 @@ impl QuizGenerator {
                 // Try another question of the same kind.
                 let replacements =
                     self.quiz(folder, topic, number + 1, 1, seed.wrapping_add(attempt))?;
-                *question =
-                    replacements.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
+                if let Some(replacement) = replacements.unwrap_or_default().pop() {
+                    *question = replacement;
+                }
             }
             used_keys.insert(question.key());
         }
@@ -342,7 +375,8 @@ impl QuizGenerator {
             ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let reference = self.kit.root.to_string_lossy();
         let words = [topic, &["--json", "--reference", &reference], &numeric_options].concat();
-        let (stdout, result) = self.run(&self.quiz, &words, folder)?;
+
+        let ToolOutput { stdout, result } = self.run(&self.quiz, &words, folder)?;
         let questions: Vec<Question> =
             stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         if !questions.is_empty() {

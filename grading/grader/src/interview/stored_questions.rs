@@ -22,12 +22,20 @@ pub(crate) fn cache_key(row: &Row, part: &str, kit: &str, seed: u64) -> String {
     format!("{part} {} {kit} {seed}", hash(&parts.collect::<Files>()))
 }
 
+/// One student's entry in the cache.
+struct Entry {
+    /// Identifies what the questions must have been generated from.
+    key: String,
+    /// The stored questions, if they match the key.
+    questions: Option<Vec<Question>>,
+}
+
 /// The cached questions for a class.
 pub(super) struct QuestionCache<'a> {
     store: &'a Store,
     out: &'a Path,
-    /// Each student's cache key, and their questions if they already exist.
-    entries: Vec<(String, Option<Vec<Question>>)>,
+    /// One entry per row.
+    entries: Vec<Entry>,
     /// The keys of the questions that have already been used.
     used_keys: BTreeSet<QuestionKey>,
 }
@@ -40,20 +48,20 @@ impl QuestionCache<'_> {
         rows: &[Row],
         key_of: impl Fn(&Row) -> String,
     ) -> QuestionCache<'a> {
-        let load_entry = |row| {
+        let mut entries = Vec::new();
+        let mut used_keys = BTreeSet::new();
+        for row in rows {
             let key = key_of(row);
             let questions = load(out, &row.member.id, &key);
-            (key, questions)
-        };
-        let entries: Vec<_> = rows.iter().map(load_entry).collect();
-        let used_keys =
-            entries.iter().filter_map(|(_, cached)| cached.as_ref()).flatten().map(Question::key);
-        QuestionCache { store, out, used_keys: used_keys.collect(), entries }
+            used_keys.extend(questions.iter().flatten().map(Question::key));
+            entries.push(Entry { key, questions });
+        }
+        QuestionCache { store, out, entries, used_keys }
     }
 
     /// Returns the number of students who already have questions.
     pub(super) fn count(&self) -> usize {
-        self.entries.iter().filter(|(_, cached)| cached.is_some()).count()
+        self.entries.iter().filter(|entry| entry.questions.is_some()).count()
     }
 
     /// Returns the questions for the student in this row. If there are none yet, calls `generate`,
@@ -69,10 +77,11 @@ impl QuestionCache<'_> {
             &mut BTreeSet<QuestionKey>,
         ) -> Result<anyhow::Result<Vec<Question>>, CliError>,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
-        let (key, cached) = &mut self.entries[row];
-        if let Some(cached) = cached.take() {
-            return Ok(Ok(cached));
+        let Entry { key, questions } = &self.entries[row];
+        if let Some(questions) = questions {
+            return Ok(Ok(questions.clone()));
         }
+
         let result = generate(&mut self.used_keys)?;
         if let Ok(questions) = &result {
             save(self.store, self.out, id, key, questions)?;
@@ -85,7 +94,10 @@ impl QuestionCache<'_> {
 fn load(out: &Path, id: &str, key: &str) -> Option<Vec<Question>> {
     let text = std::fs::read_to_string(cache_path(out, id)).ok()?;
     let (header, questions) = text.split_once('\n')?;
-    serde_json::from_str(questions).ok().filter(|_| header == checksum(key, questions))
+    if header != checksum(key, questions) {
+        return None;
+    }
+    serde_json::from_str(questions).ok()
 }
 
 /// Stores a student's questions.

@@ -5,12 +5,15 @@ use super::{caveats, page};
 use crate::grades::gradebook::Gradebook;
 use crate::grades::record::{Status, Student, TestResult, format_points, labs};
 use crate::html::Html;
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of bins in the histogram of points.
 const HISTOGRAM_BINS: usize = 10;
 /// Maximum number of causes to list.
 const MAX_CAUSES: usize = 12;
+/// Height of the histogram's tallest bar, in pixels.
+const MAX_BAR_HEIGHT: usize = 80;
 
 /// Returns the page.
 pub fn class(gradebook: &Gradebook) -> String {
@@ -24,6 +27,7 @@ pub fn class(gradebook: &Gradebook) -> String {
     students.sort_by_key(|student| &student.id);
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
+
     let mut body = html!("<h1>Class overview: {} submissions</h1>\n", students.len());
     body += caveats(&gradebook.caveats);
     body += html!(
@@ -53,12 +57,15 @@ fn histogram(students: &[&Student], lab: &str, title: &str) -> Html {
     if points.is_empty() {
         return html!("<h2>{}</h2>\n{}\n", title, ungraded_note);
     }
+
+    // Count the students in each bin. Full points belong to the last one.
     let max = points.iter().map(|points| points.max).fold(0.0, f64::max);
     let mut counts = [0_usize; HISTOGRAM_BINS];
     for score in &points {
         let share = score.points / score.max * HISTOGRAM_BINS as f64;
         counts[(share as usize).min(HISTOGRAM_BINS - 1)] += 1;
     }
+
     let mut sorted: Vec<f64> = points.iter().map(|score| score.points).collect();
     sorted.sort_by(f64::total_cmp);
     let median = sorted[(sorted.len() - 1) / 2].midpoint(sorted[sorted.len() / 2]);
@@ -69,10 +76,12 @@ fn histogram(students: &[&Student], lab: &str, title: &str) -> Html {
         format_points(median),
         format_points(max)
     );
+
+    // Draw one bar per bin.
     let max_count = counts.iter().copied().max().unwrap_or(1).max(1);
     for (column, count) in counts.iter().enumerate() {
         let lower_bound = max * column as f64 / HISTOGRAM_BINS as f64;
-        let height = count * 80 / max_count;
+        let height = count * MAX_BAR_HEIGHT / max_count;
         html += html!(
             "<div>{}<i style=\"height:{}px\"></i>{}+</div>\n",
             count,
@@ -83,41 +92,50 @@ fn histogram(students: &[&Student], lab: &str, title: &str) -> Html {
     html!("{}</div>\n{}", html, ungraded_note)
 }
 
+/// The failures that have the same cause.
+struct Cause<'a> {
+    /// The IDs of the affected submissions.
+    students: BTreeSet<&'a str>,
+    example: &'a TestResult,
+}
+
 /// Returns the most common causes of failures, each with an example.
 fn common_failures(students: &[&Student]) -> Html {
-    let mut causes: BTreeMap<&str, (Vec<&str>, &TestResult)> = BTreeMap::new();
+    let mut causes: BTreeMap<&str, Cause<'_>> = BTreeMap::new();
     for student in students {
         for result in student.results().filter(|result| result.status == Status::Failed) {
-            let Some(cause) = &result.cause else { continue };
-            let (student_ids, _) = causes.entry(cause).or_insert_with(|| (Vec::new(), result));
-            if student_ids.last() != Some(&student.id.as_str()) {
-                student_ids.push(&student.id);
-            }
+            let Some(name) = &result.cause else { continue };
+            let cause =
+                causes.entry(name).or_insert(Cause { students: BTreeSet::new(), example: result });
+            cause.students.insert(&student.id);
         }
     }
-    let mut causes: Vec<(usize, &TestResult)> =
-        causes.into_values().map(|(student_ids, first)| (student_ids.len(), first)).collect();
-    causes.sort_by_key(|(count, first)| (std::cmp::Reverse(*count), &first.test));
     if causes.is_empty() {
         return Html::default();
     }
-    let render_row = |(count, example): (usize, &TestResult)| {
-        html!(
+
+    // List the causes that affect the most students first.
+    let mut causes: Vec<Cause<'_>> = causes.into_values().collect();
+    causes.sort_by_key(|cause| (Reverse(cause.students.len()), &cause.example.test));
+    let mut rows = Html::default();
+    for Cause { students, example } in causes.iter().take(MAX_CAUSES) {
+        rows += html!(
             "<tr><td class=\"number\">{}</td><td>{} <span class=\"soft\">({})</span></td></tr>\n",
-            count,
+            students.len(),
             example.reason.as_deref().unwrap_or_default(),
             &example.test
-        )
-    };
+        );
+    }
     html!(
         "<h2>Most common failures</h2>\n<table>\n<tr><th \
          class=\"number\">students</th><th>example</th></tr>\n{}</table>\n",
-        causes.into_iter().take(MAX_CAUSES).map(render_row).collect::<Html>()
+        rows
     )
 }
 
 /// Returns the number of students who passed each test.
 fn pass_counts(students: &[&Student]) -> Html {
+    // Count each test's results, in the order of `Status`: passed, failed, not graded.
     let mut tests: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
     for result in students.iter().flat_map(|student| student.results()) {
         tests.entry(&result.test).or_default()[result.status as usize] += 1;

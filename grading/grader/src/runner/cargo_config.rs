@@ -54,8 +54,10 @@ impl CargoConfig {
 
     /// Adds the files that a file includes, and then the file itself.
     fn read(&mut self, path: &Path, seen: &mut BTreeSet<PathBuf>) -> anyhow::Result<()> {
-        // An included file may be optional.
-        if !path.canonicalize().is_ok_and(|path| seen.insert(path)) {
+        // Skip a missing file, because an include may be optional, and one that has been read.
+        let Ok(canonical_path) = path.canonicalize() else { return Ok(()) };
+        let is_new = seen.insert(canonical_path);
+        if !is_new {
             return Ok(());
         }
         let context = || format!("cannot read Cargo's configuration {}", path.display());
@@ -94,6 +96,7 @@ impl CargoConfig {
             for (name, key, value) in settings(document, "source") {
                 let mut value = value.to_owned();
                 if PATH_KEYS.contains(&key) {
+                    // A relative path starts at the folder that contains `.cargo`.
                     let folder = path.ancestors().nth(2).unwrap_or(path).join(&value);
                     let folder = folder.canonicalize().unwrap_or(folder);
                     value = folder.to_string_lossy().into_owned();

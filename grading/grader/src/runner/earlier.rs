@@ -38,7 +38,10 @@ impl<'a> Deadlines<'a> {
         let due: BTreeSet<_> =
             timings.flat_map(|timing| [timing.deadline + rubric.grace, timing.due]).collect();
         let budget = owners.filter_map(|member| member.budget(rubric)).max().unwrap_or(0);
-        (!due.is_empty()).then_some(Deadlines { rubric, due, budget })
+        if due.is_empty() {
+            return None;
+        }
+        Some(Deadlines { rubric, due, budget })
     }
 
     /// Selects from the versions in each line of development, oldest first. `newest` is when the
@@ -48,21 +51,15 @@ impl<'a> Deadlines<'a> {
         let has_penalty = self.rubric.late.is_some() || self.rubric.last_day.is_some();
         let last_day = if has_penalty { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
 
+        // Take the last version before each deadline, and before the end of each late day.
         let mut candidates = Vec::new();
         for due in &self.due {
-            for end in (0..=last_day)
-                .map(|days| add_days(&zone, *due, days as f64))
-                .take_while(|end| *end < newest)
-            {
-                // Of commits from the same second, git lists the newest first.
-                let last_version_in = |line: &Vec<SubmissionTime>| {
-                    line.iter()
-                        .rev()
-                        .filter(|version| version.time <= end)
-                        .max_by_key(|version| version.time)
-                        .cloned()
-                };
-                candidates.extend(lines.iter().filter_map(last_version_in));
+            for days in 0..=last_day {
+                let end = add_days(&zone, *due, days as f64);
+                if end >= newest {
+                    break;
+                }
+                candidates.extend(lines.iter().filter_map(|line| last_version(line, end)).cloned());
             }
         }
 
@@ -77,28 +74,32 @@ impl<'a> Deadlines<'a> {
     fn may_improve(
         &self,
         time: Timestamp,
-        (earlier_time, earlier): (Timestamp, &PartResult),
+        earlier_time: Timestamp,
+        earlier: &PartResult,
         newest: &PartResult,
     ) -> bool {
+        // Nothing can improve on full points.
         let mut student =
             Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
         student.apply_rubric(self.rubric);
         let Points { points, max, .. } = student.points("");
-        let statuses_of =
-            |result: &PartResult| result.results.iter().map(|test| test.status).collect::<Vec<_>>();
+        if points >= max {
+            return false;
+        }
+
         // If all work since the deadline has changed nothing, assume that part of it has not
         // either. That is only assumed for the course's deadline, so that an extension never
         // removes a candidate.
-        let is_unchanged = points > 0.0
-            && self.due.first().is_some_and(|due| earlier_time <= *due)
-            && statuses_of(earlier) == statuses_of(newest)
-            && !statuses_of(earlier).contains(&Status::NotGraded);
+        let was_on_time = self.due.first().is_some_and(|due| earlier_time <= *due);
+        let is_unchanged = statuses(earlier) == statuses(newest) && !earlier.has_ungraded_tests();
+        if points > 0.0 && was_on_time && is_unchanged {
+            return false;
+        }
+
         // Compare this version under the most lenient terms with the earlier one under the
         // strictest, so that no version that could count is skipped.
         let best_case = self.after_penalty(max, max, self.due.last(), time, self.budget);
-        !is_unchanged
-            && points < max
-            && best_case > self.after_penalty(points, max, self.due.first(), earlier_time, 0)
+        best_case > self.after_penalty(points, max, self.due.first(), earlier_time, 0)
     }
 
     /// Returns what remains of the points of work from this time.
@@ -120,6 +121,16 @@ impl<'a> Deadlines<'a> {
     }
 }
 
+/// Returns the last version in a line of development up to the time `end`.
+fn last_version(line: &[SubmissionTime], end: Timestamp) -> Option<&SubmissionTime> {
+    // Of commits from the same second, git lists the newest first, but `max_by_key` takes the last.
+    line.iter().rev().filter(|version| version.time <= end).max_by_key(|version| version.time)
+}
+
+fn statuses(result: &PartResult) -> Vec<Status> {
+    result.results.iter().map(|test| test.status).collect()
+}
+
 /// Grades the versions that may count instead of the newest one, and returns them, oldest first.
 /// `lines` are the submission's lines of development. `grade` returns a version's results in these
 /// parts, or `None` if it has no files.
@@ -134,24 +145,31 @@ pub fn grade_versions<E>(
     mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
 ) -> Result<Vec<Attempt>, E> {
     let Student { id, parts: results } = &newest.results;
-    let deadlines =
-        |part: &String| Some((part.clone(), Deadlines::new(rubric, members, id, part)?));
-    let deadlines: BTreeMap<String, Deadlines<'_>> = results.keys().filter_map(deadlines).collect();
-    let mut versions: BTreeMap<_, (SubmissionTime, Vec<String>)> = BTreeMap::new();
-    for (part, deadlines) in &deadlines {
-        for version in deadlines.candidates(lines, newest.submitted.time) {
-            let key = (version.time, version.commit.clone());
-            versions.entry(key).or_insert((version, Vec::new())).1.push(part.clone());
+    let mut deadlines = BTreeMap::new();
+    for part in results.keys() {
+        if let Some(part_deadlines) = Deadlines::new(rubric, members, id, part) {
+            deadlines.insert(part, part_deadlines);
         }
     }
+
+    // Collect the candidates of all parts, so that each version is graded only once.
+    let mut versions: BTreeMap<_, (SubmissionTime, Vec<String>)> = BTreeMap::new();
+    for (&part, deadlines) in &deadlines {
+        for version in deadlines.candidates(lines, newest.submitted.time) {
+            let key = (version.time, version.commit.clone());
+            let (_, parts) = versions.entry(key).or_insert((version, Vec::new()));
+            parts.push(part.clone());
+        }
+    }
+
+    // Grade them from the oldest, each only in the parts where it could beat all those before it.
     let mut attempts: Vec<Attempt> = Vec::new();
     for (version, mut parts) in versions.into_values() {
         parts.retain(|part| {
-            let mut earlier_results = attempts
-                .iter()
-                .filter_map(|old| Some((old.submitted.time, old.results.parts.get(part)?)));
-            earlier_results.all(|earlier_results| {
-                deadlines[part].may_improve(version.time, earlier_results, &results[part])
+            attempts.iter().all(|attempt| {
+                let Some(earlier) = attempt.results.parts.get(part) else { return true };
+                let earlier_time = attempt.submitted.time;
+                deadlines[part].may_improve(version.time, earlier_time, earlier, &results[part])
             })
         });
         if !parts.is_empty()
@@ -178,21 +196,27 @@ pub fn grade_versions_and_own_work<E>(
 ) -> Result<Vec<Attempt>, E> {
     let mut attempts = grade_versions(rubric, members, newest, lines, &mut grade)?;
     for part in newest.results.parts.keys() {
-        let graded =
-            attempts.iter().chain([newest]).filter(|old| old.results.parts.contains_key(part));
-        let times: Vec<&SubmissionTime> = graded.map(|old| &old.submitted).collect();
-        if !times.iter().any(|version| is_copy(part, version)) {
+        // Skip the part unless one of its graded versions is a copy.
+        let has_copy = attempts.iter().chain([newest]).any(|attempt| {
+            attempt.results.parts.contains_key(part) && is_copy(part, &attempt.submitted)
+        });
+        if !has_copy {
             continue;
         }
 
+        // Remove the copies, and find the newest version that remains.
         let mut own_lines = lines.to_vec();
         for line in &mut own_lines {
             line.retain(|version| !is_copy(part, version));
         }
-        let last = own_lines.iter().flatten().rev().max_by_key(|version| version.time);
-        let last = if is_copy(part, &newest.submitted) { last } else { Some(&newest.submitted) };
-        let Some(submitted) = last.cloned() else { continue };
+        let newest_own = if is_copy(part, &newest.submitted) {
+            own_lines.iter().flatten().rev().max_by_key(|version| version.time)
+        } else {
+            Some(&newest.submitted)
+        };
+        let Some(submitted) = newest_own.cloned() else { continue };
 
+        // Grade it as if it were the newest, together with the versions before it.
         let mut own = Attempt { submitted, results: newest.results.clone() };
         own.results.parts.retain(|name, _| name == part);
         if own.submitted != newest.submitted {

@@ -182,15 +182,16 @@ impl Kit {
             }
             None => Vec::new(),
         };
-        Ok((!settings.is_empty()).then(|| {
-            format!(
-                "{} differs from what the starter tells students, in `{}`. The rubric counts. For \
-                 students to see these rules, move them to {} and create a new starter",
-                path.display(),
-                settings.join("`, `"),
-                course::PATH
-            )
-        }))
+        if settings.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "{} differs from what the starter tells students, in `{}`. The rubric counts. For \
+             students to see these rules, move them to {} and create a new starter",
+            path.display(),
+            settings.join("`, `"),
+            course::PATH
+        )))
     }
 
     /// Returns the kit to use for these files: this kit, or its version for a core that is
@@ -256,32 +257,34 @@ impl Kit {
     /// Returns whether a part's files have all functions of the reference solution, ignoring
     /// comments, layout and the functions of other parts.
     pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
-        if let Some(submitted) = files.get(PYTHON_CORE).filter(|_| self.has_python_version(lab)) {
+        if let Some(submitted) = files.get(PYTHON_CORE)
+            && self.has_python_version(lab)
+        {
             let solution = self.python_solution().unwrap_or_default();
             return python::is_solution(&solution, lab, &String::from_utf8_lossy(submitted));
         }
 
-        let mut comparisons = Vec::new();
-        for (path, solution) in
-            self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path))
-        {
-            let solution = String::from_utf8_lossy(solution);
+        let mut has_functions = false;
+        for (path, solution) in &self.reference {
+            if !self.student_files.owns(lab, path) {
+                continue;
+            }
             let submitted = files.get(path).map_or(&[][..], Vec::as_slice);
             let submitted = bare_code(&String::from_utf8_lossy(submitted));
-
-            let regions = mutants::regions::find(&solution).unwrap_or_default();
-            let other_parts = regions.iter().filter(|region| region.lab != lab);
-            let other_bodies = other_parts.map(|region| bare_code(region.body(&solution)));
-            let other_bodies: Vec<String> = other_bodies.collect();
-
-            for function in mutants::bodies(&solution).unwrap_or_default() {
-                let body = bare_code(&solution[function.bytes]);
-                if !other_bodies.contains(&body) {
-                    comparisons.push(submitted.contains(&body));
+            for body in function_bodies(&String::from_utf8_lossy(solution), lab) {
+                if !submitted.contains(&body) {
+                    return false;
                 }
+                has_functions = true;
             }
         }
-        !comparisons.is_empty() && !comparisons.contains(&false)
+        has_functions
+    }
+
+    /// Fails if the value of `--solved` is an unknown or standalone part.
+    pub(crate) fn check_solved(&self, solved: Option<&str>) -> Result<(), CliError> {
+        self.released_raft(solved)?;
+        Ok(())
     }
 
     /// Returns the solution's version of the Raft files of all parts up to `solved`.
@@ -302,6 +305,24 @@ impl Kit {
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
+}
+
+/// Returns the [bare](bare_code) function bodies in a file of the solution, except those that
+/// students write in a part other than `lab`.
+fn function_bodies(solution: &str, lab: &str) -> Vec<String> {
+    let regions = mutants::regions::find(solution).unwrap_or_default();
+    let other_parts = regions.iter().filter(|region| region.lab != lab);
+    let other_bodies: Vec<String> =
+        other_parts.map(|region| bare_code(region.body(solution))).collect();
+
+    let mut bodies = Vec::new();
+    for function in mutants::bodies(solution).unwrap_or_default() {
+        let body = bare_code(&solution[function.bytes]);
+        if !other_bodies.contains(&body) {
+            bodies.push(body);
+        }
+    }
+    bodies
 }
 
 /// Returns code without comments, and without the characters that a formatter adds or removes.

@@ -135,13 +135,16 @@ impl KitArtifacts {
     /// this machine.
     pub fn reference_times(&self, conditions: &[PartConditions]) -> Option<ReferenceTimes> {
         let ReferenceRecord { conditions: recorded, times } = self.load_record();
-        conditions.iter().all(|part_conditions| recorded.contains(part_conditions)).then_some(times)
+        let has_passed = conditions.iter().all(|part| recorded.contains(part));
+        if has_passed { Some(times) } else { None }
     }
 
     /// Records that the reference passed under these conditions, along with its running times.
     pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
         let mut record = self.load_record();
-        // A test has one time, which depends on how it is judged.
+
+        // Forget a part's runs if they were judged the other way. Only one time is stored per
+        // test, and it depends on whether the test is judged apart.
         record.conditions.retain(|(part, old, _)| {
             !conditions.iter().any(|(other, new, _)| other == part && new.apart != old.apart)
         });
@@ -149,8 +152,11 @@ impl KitArtifacts {
         new.retain(|part| !record.conditions.contains(part));
         record.conditions.extend(new);
         record.times.extend(times.clone());
+
         // If this cannot be written, the reference is graded again next time.
-        let _ = serde_json::to_vec(&record).map(|text| std::fs::write(&self.record_path, text));
+        if let Ok(text) = serde_json::to_vec(&record) {
+            let _ = std::fs::write(&self.record_path, text);
+        }
     }
 
     fn load_record(&self) -> ReferenceRecord {
@@ -191,7 +197,10 @@ pub(crate) fn program_path(folder: &Path, program: Product<'_>) -> PathBuf {
 /// Returns the tests of a program, if it has been built.
 fn built_tests(folder: &Path, program: Product<'_>) -> Option<Vec<Listed>> {
     let path = program_path(folder, program);
-    let bytes = std::fs::read(path.with_extension("json")).ok().filter(|_| path.is_file())?;
+    if !path.is_file() {
+        return None;
+    }
+    let bytes = std::fs::read(path.with_extension("json")).ok()?;
     serde_json::from_slice(&bytes).ok()
 }
 

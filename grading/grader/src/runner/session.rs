@@ -51,7 +51,7 @@ impl Options {
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
         let parts = kit.select_parts(&self.parts)?;
-        kit.released_raft(self.solved.as_deref())?;
+        kit.check_solved(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
                 "cannot run students' programs in a sandbox on this machine: {error:#}. Run `cargo \
@@ -68,11 +68,12 @@ pub enum Work {
     /// A new submission. A part's results are reused if its conditions and the files that it
     /// depends on are unchanged.
     New(Submission),
-    /// A stored submission, and the parts to regrade. Earlier results are never reused.
+    /// The newest version of a stored submission, and the parts to regrade. No results are reused.
     Stored(SubmittedFiles, Vec<String>),
-    /// The same for an earlier attempt.
+    /// An earlier attempt, and the parts to regrade. Its results do not replace the newest ones.
     Earlier(SubmittedFiles, Vec<String>),
-    /// A version in the ledger, its parts, and results that may still hold for it.
+    /// A version that still counts because the [ledger](crate::grades::keep) records it, the parts
+    /// to regrade, and results that are reused if they still hold. Only the ledger is updated.
     Kept(SubmittedFiles, Vec<String>, Vec<Student>),
 }
 
@@ -167,11 +168,11 @@ impl PreparedKit {
 
     /// Returns the conditions under which a part is graded.
     pub fn conditions(&self, part: &str, seeds: &SeedsByPart) -> GradingConditions {
-        let solved =
-            self.options.solved.clone().filter(|_| !self.kit.student_files.needs_only_raft(part));
-        let released = self
-            .kit
-            .inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
+        // The released Raft only replaces a student's own in the labs that build on Raft.
+        let builds_on_raft = !self.kit.student_files.needs_only_raft(part);
+        let solved = if builds_on_raft { self.options.solved.clone() } else { None };
+        let released_raft = self.kit.released_raft(solved.as_deref()).unwrap_or_default();
+        let released = self.kit.inputs_of(part, &released_raft);
 
         let setup = format!(
             "{} {} {}",
@@ -184,7 +185,7 @@ impl PreparedKit {
             kit: self.kit.version.clone(),
             sandbox: self.workshop.sandbox.level().to_string(),
             seeds: seeds.for_part(part),
-            solved: solved.filter(|_| !released.is_empty()),
+            solved: if released.is_empty() { None } else { solved },
             setup: kit_record::hash(setup.as_bytes()),
             compiler: self.workshop.toolchain.version().to_owned(),
             scoring: self.scoring.get(part).copied().unwrap_or(Scoring::Deductions),
@@ -242,42 +243,43 @@ impl Session<'_> {
         // The course's time limit does not apply to the reference, which is the baseline for
         // students' time limits.
         let limits = CourseLimits { total_time: None, ..workshop.limits };
-        let conditions =
-            |test: &Test| (test.part.clone(), self.conditions[&test.part].clone(), limits);
-        let mut conditions: Vec<PartConditions> = self.tests.iter().map(conditions).collect();
+        let mut conditions: Vec<PartConditions> = Vec::new();
+        for test in &self.tests {
+            conditions.push((test.part.clone(), self.conditions[&test.part].clone(), limits));
+        }
         conditions.dedup();
 
+        // Skip the run if the reference has already passed under these conditions.
         if let Some(times) = self.grader.artifacts.reference_times(&conditions) {
             return Ok(times);
         }
 
         self.bar.set_message("grading the reference solution first");
         self.bar.set_length(self.tests.len() as u64);
-        let approved = self.tests.iter().map(|test| test.part.clone()).collect();
         let submission = SubmittedFiles {
             files: self.grader.kit.reference.clone(),
-            approved_parts: approved,
+            approved_parts: self.tests.iter().map(|test| test.part.clone()).collect(),
             ..SubmittedFiles::default()
         };
-
         let tests: Vec<&Test> = self.tests.iter().collect();
-        let on_progress = |_: &TestResult| self.bar.inc(1);
-        let results = self.grader.grade(workshop, &tests, &submission, on_progress)?;
+        let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
+        if let Some(failure) = results.iter().find(|result| result.status != Status::Passed) {
+            return Err(self.reference_error(failure));
+        }
 
-        let Some(failure) = results.iter().find(|result| result.status != Status::Passed) else {
-            let ms_per_run = |test: &Test, result: &TestResult| {
-                result.duration.as_secs_f64() * 1_000.0
-                    / self.grader.seeds.for_part(&test.part).count as f64
-            };
-            let times = tests
-                .iter()
-                .zip(&results)
-                .map(|(test, result)| (test.name.clone(), ms_per_run(test, result)))
-                .collect();
-            self.grader.artifacts.record_reference(&conditions, &times);
-            return Ok(times);
-        };
+        // Record each test's time per seed, in milliseconds.
+        let mut times = ReferenceTimes::new();
+        for (test, result) in tests.iter().zip(&results) {
+            let seed_count = self.grader.seeds.for_part(&test.part).count;
+            let total_ms = result.duration.as_secs_f64() * 1_000.0;
+            times.insert(test.name.clone(), total_ms / seed_count as f64);
+        }
+        self.grader.artifacts.record_reference(&conditions, &times);
+        Ok(times)
+    }
 
+    /// Explains that the reference solution fails a test, and what is likely to be at fault.
+    fn reference_error(&self, failure: &TestResult) -> CliError {
         let mut secret_tests = self.grader.kit.secret_tests.iter();
         let advice = match secret_tests.find(|test| test.listed.name == failure.test) {
             Some(test) => {
@@ -285,12 +287,12 @@ impl Session<'_> {
             }
             None => "The kit or the machine is at fault, not the students".to_owned(),
         };
-        Err(CliError::failed(format!(
+        CliError::failed(format!(
             "no submission was graded, because the reference solution fails {} on this machine: \
              {}. {advice}",
             failure.test,
             failure.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
-        )))
+        ))
     }
 
     /// Grades all submissions in parallel.
@@ -303,6 +305,7 @@ impl Session<'_> {
         self.bar.set_position(0);
         self.bar.set_length((queue.len() * self.tests.len()) as u64);
 
+        // Give each thread its own workshop, starting from a copy of the first one's build.
         let mut workshops = vec![first_workshop];
         for _ in 1..jobs.min(queue.len()) {
             let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
@@ -311,6 +314,7 @@ impl Session<'_> {
             workshops.push(workshop);
         }
 
+        // Each thread takes submissions from the queue until it is empty or an error occurs.
         let remaining = Mutex::new(queue.iter());
         let run_worker = |workshop: Workshop| -> Result<(), CliError> {
             loop {
@@ -334,39 +338,49 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Grades one entry of the queue, and stores its results.
     fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
         match work {
-            Work::New(submission) => {
-                let submitted_files = SubmittedFiles::extract(submission, &self.grader.kit);
-                let cached = [self.store.student(&submitted_files.id)?.unwrap_or_default()];
-
-                let mut parts = Vec::new();
-                for part in self.conditions.keys().cloned() {
-                    let Some(version) = self.choices.version(&submission.id, &part) else {
-                        parts.push(part);
-                        continue;
-                    };
-                    let chosen = SubmittedFiles::from_choice(self.store, &submission.id, version)?;
-                    self.bar.inc_length(self.tests.len() as u64);
-                    self.save(&self.grade_parts(workshop, chosen, &[part], &cached)?, true)?;
-                }
-
-                let newest = self.grade_parts(workshop, submitted_files, &parts, &cached)?;
-                // First, because the time of the previous newest version would be lost if the run
-                // were interrupted.
-                self.grade_attempts(workshop, submission, &newest)?;
-                self.save(&newest, true)
+            Work::New(submission) => self.grade_new(workshop, submission),
+            Work::Stored(files, parts) => {
+                self.save_newest(&self.grade_parts(workshop, files.clone(), parts, &[])?)
             }
-            Work::Stored(submission, parts) | Work::Earlier(submission, parts) => {
-                let results = self.grade_parts(workshop, submission.clone(), parts, &[])?;
-                self.save(&results, matches!(work, Work::Stored(..)))
+            Work::Earlier(files, parts) => {
+                let results = self.grade_parts(workshop, files.clone(), parts, &[])?;
+                let _save_guard =
+                    self.save_lock.lock().expect("no thread panics while it holds the lock");
+                self.update_attempts(&results)
             }
-            Work::Kept(submission, parts, cached) => {
-                let results = self.grade_parts(workshop, submission.clone(), parts, cached)?;
+            Work::Kept(files, parts, cached) => {
+                let results = self.grade_parts(workshop, files.clone(), parts, cached)?;
                 let _save_guard = self.save_lock.lock();
                 Ledger::replace_results(self.store, &results)
             }
         }
+    }
+
+    /// Grades a downloaded submission: its newest version, and the earlier ones that may count.
+    fn grade_new(&self, workshop: &Workshop, submission: &Submission) -> Result<(), CliError> {
+        let newest_files = SubmittedFiles::extract(submission, &self.grader.kit);
+        let cached = [self.store.student(&newest_files.id)?.unwrap_or_default()];
+
+        // Where staff have chosen a commit for a part, grade that instead of the newest version.
+        let mut other_parts = Vec::new();
+        for part in self.conditions.keys().cloned() {
+            let Some(version) = self.choices.version(&submission.id, &part) else {
+                other_parts.push(part);
+                continue;
+            };
+            let chosen = SubmittedFiles::from_choice(self.store, &submission.id, version)?;
+            self.bar.inc_length(self.tests.len() as u64);
+            self.save_newest(&self.grade_parts(workshop, chosen, &[part], &cached)?)?;
+        }
+
+        // Store the attempts before the newest results, because the time of the previous newest
+        // version would otherwise be lost if the run were interrupted.
+        let newest = self.grade_parts(workshop, newest_files, &other_parts, &cached)?;
+        self.grade_attempts(workshop, submission, &newest)?;
+        self.save_newest(&newest)
     }
 
     /// Returns the results of these parts. Reuses those in `cached` that still hold.
@@ -380,78 +394,71 @@ impl Session<'_> {
         let files = self.store.save_files(&submission.files)?;
         let mut student = Student { id: submission.id.clone(), ..Student::default() };
 
-        for (part, result) in
-            cached.iter().flat_map(|cached| &cached.parts).filter(|(part, _)| parts.contains(part))
-        {
-            if self.still_holds(part, result, &submission) {
+        // Reuse the results that running the tests would only repeat.
+        for (part, result) in cached.iter().flat_map(|cached| &cached.parts) {
+            if parts.contains(part) && self.still_holds(part, result, &submission) {
                 let notes = submission.notes.clone();
-                student.parts.insert(
-                    part.clone(),
-                    PartResult { files: files.clone(), notes, ..result.clone() },
-                );
+                let reused = PartResult { files: files.clone(), notes, ..result.clone() };
+                student.parts.insert(part.clone(), reused);
             }
         }
 
-        let is_needed =
-            |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
-        let tests: Vec<&Test> = self.tests.iter().filter(is_needed).collect();
+        // Run the tests of the remaining parts.
+        let mut tests: Vec<&Test> = self.tests.iter().collect();
+        tests.retain(|test| parts.contains(&test.part) && !student.parts.contains_key(&test.part));
         self.bar.inc((self.tests.len() - tests.len()) as u64);
         if tests.is_empty() {
             return Ok(student);
         }
-
         self.bar.set_message(submission.id.clone());
         submission.approved_parts =
             self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
         let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
 
-        for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
-            let part = tests[0].part.clone();
-            let is_in_part =
-                |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
-            let results = results.iter().filter(is_in_part).cloned().collect();
-            let conditions = self.conditions[&part].clone();
-            let notes = submission.notes.clone();
-            student.parts.insert(
-                part,
-                PartResult { conditions, files: files.clone(), notes, results, ceiling: None },
-            );
+        // Group the new results by part.
+        for part_tests in tests.chunk_by(|previous, next| previous.part == next.part) {
+            let part = &part_tests[0].part;
+            let mut part_results = results.clone();
+            part_results.retain(|result| part_tests.iter().any(|test| test.name == result.test));
+            let result = PartResult {
+                conditions: self.conditions[part].clone(),
+                files: files.clone(),
+                notes: submission.notes.clone(),
+                results: part_results,
+                ceiling: None,
+            };
+            student.parts.insert(part.clone(), result);
         }
-
         Ok(student)
     }
 
     /// Returns whether grading this submission would repeat an earlier result.
     fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
+        // Ungraded tests are retried, because the machine's problem may have been temporary.
+        if result.has_ungraded_tests() || !result.conditions.is_equivalent(&self.conditions[part]) {
+            return false;
+        }
+        if submission.review_reason.is_some() && result.notes != submission.notes {
+            return false;
+        }
+        let Ok(graded_files) = self.store.load_files(&result.files) else { return false };
+        if graded_files == submission.files {
+            return true;
+        }
+
+        // If the tests ran, only the files that the part depends on matter. A failure without a
+        // seed is a compile error, whose cause can be in any file.
         let kit = &self.grader.kit;
-        // A compile error has no seed. Its cause can be in any file.
         let has_run =
             result.results.iter().all(|test| test.status == Status::Passed || test.seed.is_some());
-        let has_same_inputs = |old| {
-            old == submission.files
-                || (has_run && kit.inputs_of(part, &old) == kit.inputs_of(part, &submission.files))
-        };
-        // Ungraded tests are retried, because the machine's problem may have been temporary.
-        !result.has_ungraded_tests()
-            && result.conditions.is_equivalent(&self.conditions[part])
-            && (submission.review_reason.is_none() || result.notes == submission.notes)
-            && self.store.load_files(&result.files).is_ok_and(has_same_inputs)
+        has_run && kit.inputs_of(part, &graded_files) == kit.inputs_of(part, &submission.files)
     }
 
-    /// Stores results for every attempt with the same files and, if they are the newest, in the
-    /// student's file.
-    fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
+    /// Stores the newest version's results in the student's file and in the matching attempts.
+    fn save_newest(&self, new: &Student) -> Result<(), CliError> {
         let _save_guard = self.save_lock.lock().expect("no thread panics while it holds the lock");
-
-        let mut attempts = self.store.attempts(&new.id)?;
-        for (part, old) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
-            if let Some(result) = new.parts.get(part).filter(|result| result.files == old.files) {
-                *old = PartResult { notes: std::mem::take(&mut old.notes), ..result.clone() };
-            }
-        }
-        self.store.save_attempts(&new.id, &attempts)?;
-
-        if !is_newest || new.parts.is_empty() {
+        self.update_attempts(new)?;
+        if new.parts.is_empty() {
             return Ok(());
         }
 
@@ -459,6 +466,20 @@ impl Session<'_> {
         student.id.clone_from(&new.id);
         student.parts.extend(new.parts.clone());
         self.store.save(&student)
+    }
+
+    /// Replaces the results of every stored attempt with the same files, but not its notes. The
+    /// caller must hold `save_lock`.
+    fn update_attempts(&self, new: &Student) -> Result<(), CliError> {
+        let mut attempts = self.store.attempts(&new.id)?;
+        for (part, stored) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
+            if let Some(result) = new.parts.get(part)
+                && result.files == stored.files
+            {
+                *stored = PartResult { notes: stored.notes.clone(), ..result.clone() };
+            }
+        }
+        self.store.save_attempts(&new.id, &attempts)
     }
 
     /// Returns whether a version matches a part's released solution. `graded` is the version, if
@@ -477,11 +498,14 @@ impl Session<'_> {
             return false;
         }
 
-        let result = graded.and_then(|attempt| attempt.results.parts.values().next());
-        let files = match (result, history, &version.commit) {
-            (Some(result), ..) => self.store.load_files(&result.files).ok(),
-            (_, Some(history), Some(commit)) => history.lab_files(commit, &kit.student_files).ok(),
-            _ => None,
+        let files = if let Some(result) = graded.and_then(first_result) {
+            self.store.load_files(&result.files).ok()
+        } else if let Some(history) = history
+            && let Some(commit) = &version.commit
+        {
+            history.lab_files(commit, &kit.student_files).ok()
+        } else {
+            None
         };
         files.is_some_and(|files| kit.is_solution(part, &files))
     }
@@ -494,32 +518,57 @@ impl Session<'_> {
         submission: &Submission,
         newest: &Student,
     ) -> Result<(), CliError> {
-        let id = &submission.id;
-        let kit = &self.grader.kit;
-        let mut stored = self.store.attempts(id)?;
+        let stored = self.store.attempts(&submission.id)?;
 
         // Keep the attempts at the parts that this run does not grade.
-        let mut attempts = Vec::new();
-        for attempt in &stored {
-            let mut others = attempt.clone();
-            others.results.parts.retain(|part, _| !newest.parts.contains_key(part));
-            attempts.push(others);
+        let mut attempts = stored.clone();
+        for attempt in &mut attempts {
+            attempt.results.parts.retain(|part, _| !newest.parts.contains_key(part));
         }
 
+        // An earlier version can only count if the newest can be late.
         let has_deadline = newest.parts.keys().any(|part| self.rubric.deadlines.contains_key(part));
-        if let Some(submitted) = submission.submitted().filter(|_| has_deadline) {
-            let files = newest.parts.values().next().map(|result| &result.files);
-            stored.retain(|old| {
-                let has_same_files =
-                    old.results.parts.values().any(|result| Some(&result.files) == files);
-                earlier::still_applies(old, &submitted, has_same_files)
-            });
+        if has_deadline && let Some(submitted) = submission.submitted() {
+            let newest = Attempt { submitted, results: newest.clone() };
+            attempts.extend(self.grade_earlier(workshop, submission, &newest, stored)?);
 
-            let (history, lines) = match History::for_grading(submission, &kit.student_files) {
-                Ok(found) => found.unzip(),
+            // Store the newest version too. A later download may no longer contain it.
+            attempts.push(newest);
+        }
+
+        attempts.retain(|attempt| !attempt.results.parts.is_empty());
+        attempts.sort_by_key(|attempt| attempt.submitted.time);
+        self.store.save_attempts(&submission.id, &attempts)
+    }
+
+    /// Grades the versions before `newest` that may count. They are chosen from the submission's
+    /// commits and from the attempts that earlier runs have `stored`.
+    fn grade_earlier(
+        &self,
+        workshop: &Workshop,
+        submission: &Submission,
+        newest: &Attempt,
+        mut stored: Vec<Attempt>,
+    ) -> Result<Vec<Attempt>, CliError> {
+        let id = &submission.id;
+
+        // Drop the stored attempts that the newest version supersedes.
+        let newest_files = first_result(newest).map(|result| &result.files);
+        stored.retain(|attempt| {
+            let has_same_files =
+                attempt.results.parts.values().any(|result| Some(&result.files) == newest_files);
+            earlier::still_applies(attempt, &newest.submitted, has_same_files)
+        });
+
+        // List the versions in each line of development: the branch's own commits, and those with
+        // merged branches. The stored attempts belong to both.
+        let (history, mut lines) =
+            match History::for_grading(submission, &self.grader.kit.student_files) {
+                Ok(Some((history, lines))) => (Some(history), lines),
+                Ok(None) => Default::default(),
                 // A lasting failure has been flagged for staff, and must not stop the whole class.
                 Err(_) if submission.flags.iter().any(Flag::is_about_missing_history) => {
-                    (None, None)
+                    Default::default()
                 }
                 Err(error) => {
                     return Err(CliError::failed(format!(
@@ -527,57 +576,58 @@ impl Session<'_> {
                     )));
                 }
             };
-            let mut lines = lines.unwrap_or_default();
-            for line in &mut lines {
-                line.extend(stored.iter().map(|old| old.submitted.clone()));
-            }
-
-            let mut cached: Vec<Student> =
-                stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
-            let newest = Attempt { submitted, results: newest.clone() };
-
-            let grade = |version: &SubmissionTime, parts: &[String]| {
-                let old = stored.iter().find(|old| old.submitted == *version);
-                let old = old.and_then(|old| old.results.parts.values().next());
-                // Git may succeed this time.
-                let can_read_again = history.is_some() && version.commit.is_some();
-                let old = old.filter(|old| !(can_read_again && old.has_ungraded_tests()));
-                let submission = match (old, &history, &version.commit) {
-                    (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
-                    (_, Some(history), Some(commit)) => history
-                        .graded_files(commit, &kit.student_files)
-                        .map(|files| SubmittedFiles::new(id, files, kit)),
-                    _ => None,
-                };
-                let Some(submission) = submission else { return Ok(None) };
-
-                self.bar.inc_length(self.tests.len() as u64);
-                let results = self.grade_parts(workshop, submission, parts, &cached)?;
-                cached.push(results.clone());
-                Ok::<_, CliError>(Some(results))
-            };
-
-            let is_copy = |part: &str, version: &SubmissionTime| {
-                let old = stored.iter().chain([&newest]).find(|old| old.submitted == *version);
-                self.is_copy(part, version, old, history.as_ref())
-            };
-            attempts.extend(earlier::grade_versions_and_own_work(
-                &self.rubric,
-                &self.members,
-                &newest,
-                &lines,
-                is_copy,
-                grade,
-            )?);
-
-            // A later run may find a newer version, and this one no longer in the download.
-            attempts.push(newest);
+        for line in &mut lines {
+            line.extend(stored.iter().map(|attempt| attempt.submitted.clone()));
         }
 
-        attempts.retain(|attempt| !attempt.results.parts.is_empty());
-        attempts.sort_by_key(|attempt| attempt.submitted.time);
-        self.store.save_attempts(id, &attempts)
+        // Let `earlier` select the versions. Each can reuse the results of those before it.
+        let mut cached: Vec<Student> =
+            stored.iter().chain([newest]).map(|attempt| attempt.results.clone()).collect();
+        let grade = |version: &SubmissionTime, parts: &[String]| -> Result<_, CliError> {
+            let Some(files) = self.load_version(id, version, &stored, history.as_ref())? else {
+                return Ok(None);
+            };
+            self.bar.inc_length(self.tests.len() as u64);
+            let results = self.grade_parts(workshop, files, parts, &cached)?;
+            cached.push(results.clone());
+            Ok(Some(results))
+        };
+        let is_copy = |part: &str, version: &SubmissionTime| {
+            let graded = stored.iter().chain([newest]).find(|known| known.submitted == *version);
+            self.is_copy(part, version, graded, history.as_ref())
+        };
+        let Session { rubric, members, .. } = self;
+        earlier::grade_versions_and_own_work(rubric, members, newest, &lines, is_copy, grade)
     }
+
+    /// Returns the files of an earlier version, from a stored attempt or else from its commit.
+    fn load_version(
+        &self,
+        id: &str,
+        version: &SubmissionTime,
+        stored: &[Attempt],
+        history: Option<&History>,
+    ) -> Result<Option<SubmittedFiles>, CliError> {
+        let attempt = stored.iter().find(|attempt| attempt.submitted == *version);
+        if let Some(result) = attempt.and_then(first_result) {
+            // If tests were not graded, read the commit again. Git may succeed this time.
+            let has_commit = history.is_some() && version.commit.is_some();
+            let should_reread = has_commit && result.has_ungraded_tests();
+            if !should_reread {
+                return SubmittedFiles::from_stored(self.store, id, result).map(Some);
+            }
+        }
+
+        let (Some(history), Some(commit)) = (history, &version.commit) else { return Ok(None) };
+        let kit = &self.grader.kit;
+        let files = history.graded_files(commit, &kit.student_files);
+        Ok(files.map(|files| SubmittedFiles::new(id, files, kit)))
+    }
+}
+
+/// Returns the results of an attempt's first part, which identify the attempt's files.
+fn first_result(attempt: &Attempt) -> Option<&PartResult> {
+    attempt.results.parts.values().next()
 }
 
 /// Hides the secret tests that were added after the last run. A regrade runs them under that run's

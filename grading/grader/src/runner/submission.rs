@@ -20,7 +20,9 @@ use crate::runner::workshop::{BuildResult, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::PYTHON_CORE;
+use labs::targets::Binary;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// How much longer a submission in Python may take.
 const PYTHON_TIME_FACTOR: u32 = 5;
@@ -194,7 +196,7 @@ impl Grader {
         is_approved: bool,
         on_progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
-        if let Some(reason) = submission.review_reason.as_ref().filter(|_| !is_approved) {
+        if !is_approved && let Some(reason) = &submission.review_reason {
             let held_result =
                 |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
             return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
@@ -208,66 +210,78 @@ impl Grader {
             files.extend(self.released_lab2()?);
         }
 
-        let seeded_tests: Vec<(&Test, Seeds)> =
-            tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
-        let budget = match is_approved {
-            true => TimeBudget::unlimited(&self.times),
-            false => TimeBudget::new(&self.times, &seeded_tests, workshop.limits.total_time),
+        let mut budget = if is_approved {
+            TimeBudget::unlimited(&self.times)
+        } else {
+            self.time_budget(tests, workshop)
         };
-        let is_slow = python_core.is_some() && workshop.limits.total_time.is_none();
-        let budget = if is_slow { budget.extended(PYTHON_TIME_FACTOR) } else { budget };
+        if python_core.is_some() && workshop.limits.total_time.is_none() {
+            budget = budget.extended(PYTHON_TIME_FACTOR);
+        }
         let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), on_progress };
 
-        // Tests that need a held file are not graded, but the others still run.
+        // Leave out the files that are held for review, because the source check rejects them.
+        // Tests that need such a file are not graded, but the others still run.
         let (files, held_files) =
             if is_approved { (files, BTreeMap::new()) } else { labs::graded::split_held(&files) };
-        let submission = &SubmittedFiles { files, ..submission.clone() };
-
-        let all_tests = tests;
-        let mut tests = Vec::new();
-        for test in all_tests {
+        let mut runnable = Vec::new();
+        for test in tests {
             match kit.student_files.first_problem(&test.part, &held_files) {
                 Some(reason) => {
                     results.record(TestResult::not_passed(test, Status::NotGraded, reason))
                 }
-                None => tests.push(*test),
+                None => runnable.push(*test),
             }
         }
 
         if let Some(source) = &python_core {
             let python_tests: Vec<&Test> =
-                tests.extract_if(.., |test| kit.has_python_version(&test.part)).collect();
+                runnable.extract_if(.., |test| kit.has_python_version(&test.part)).collect();
             self.run_python(context, &python_tests, source, &mut |result| results.record(result))?;
         }
+        self.run_rust(context, runnable, &files, &mut results)?;
 
-        for project in kit.student_files.projects() {
+        // Return the results in the order of the tests.
+        let mut ordered = Vec::new();
+        for test in tests {
+            ordered.push(results.by_test.remove(&test.name).unwrap_or_else(|| {
+                TestResult::not_passed(test, Status::NotGraded, "The test returned no result.")
+            }));
+        }
+        Ok(ordered)
+    }
+
+    /// Returns the time that a submission may take for these tests.
+    fn time_budget(&self, tests: &[&Test], workshop: &Workshop) -> TimeBudget<'_> {
+        let seeded_tests: Vec<(&Test, Seeds)> =
+            tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
+        TimeBudget::new(&self.times, &seeded_tests, workshop.limits.total_time)
+    }
+
+    /// Runs these tests on the Rust files, with one build for each project, one for Raft and one
+    /// for the service.
+    fn run_rust(
+        &self,
+        context: &mut GradingContext<'_>,
+        mut tests: Vec<&Test>,
+        files: &Files,
+        results: &mut Results<'_>,
+    ) -> Result<(), CliError> {
+        let student_files = &context.kit.student_files;
+        let on_result = &mut |result| results.record(result);
+        for project in student_files.projects() {
             let project_tests: Vec<&Test> = tests
-                .extract_if(.., |test| kit.student_files.project_of(&test.part) == Some(project))
+                .extract_if(.., |test| student_files.project_of(&test.part) == Some(project))
                 .collect();
-            let mut on_result = |result| results.record(result);
-            self.run(
-                context,
-                Product::Project(project),
-                &project_tests,
-                &submission.files,
-                &mut on_result,
-            )?;
+            self.run(context, Product::Project(project), &project_tests, files, on_result)?;
         }
 
         let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
-            tests.iter().partition(|test| kit.student_files.needs_only_raft(&test.part));
-        let mut on_result = |result| results.record(result);
-        self.run(context, Product::Cores, &raft_tests, &submission.files, &mut on_result)?;
-        self.run(context, SERVICE, &service_tests, &submission.files, &mut on_result)?;
-        self.retry_with_reference(context, &service_tests, submission, &mut results)?;
-
-        let result = |test: &&Test| {
-            let missing_result =
-                || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
-            results.by_test.remove(&test.name).unwrap_or_else(missing_result)
-        };
-        Ok(all_tests.iter().map(result).collect())
+            tests.iter().partition(|test| student_files.needs_only_raft(&test.part));
+        self.run(context, Product::Cores, &raft_tests, files, on_result)?;
+        self.run(context, SERVICE, &service_tests, files, on_result)?;
+        self.retry_with_reference(context, &service_tests, files, results)
     }
 
     /// Returns the released Rust files of lab 2, on which a Python student's later labs build.
@@ -290,10 +304,11 @@ impl Grader {
         let command = match workshop.prepare_python(kit, source) {
             Ok(command) => command,
             Err(error) => {
-                let reason = format!("The grader cannot run Python: {error:#}.");
-                for test in tests {
-                    on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
-                }
+                report_ungraded(
+                    tests,
+                    &format!("The grader cannot run Python: {error:#}."),
+                    on_result,
+                );
                 return Ok(());
             }
         };
@@ -326,12 +341,11 @@ impl Grader {
         let BuildResult { programs, compile_errors, abort_reason } =
             workshop.build(kit, files, product)?;
         if let Some(reason) = abort_reason {
-            for test in tests {
-                on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
-            }
+            report_ungraded(tests, &reason, on_result);
             return Ok(());
         }
 
+        // Report the tests that need a file that does not compile.
         let mut runnable = Vec::new();
         for test in tests {
             match kit.student_files.first_problem(&test.part, &compile_errors) {
@@ -339,51 +353,29 @@ impl Grader {
                 None => runnable.push(*test),
             }
         }
-        let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else {
+        if runnable.is_empty() {
             return Ok(());
-        };
+        }
+        let Some(program) = programs.first() else { return Ok(()) };
 
+        // Run the others, one part at a time. Whichever program contains student code runs in the
+        // sandbox.
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
         let judge = self.artifacts.judge_for(product);
-
+        let timeout = workshop.limits.idle_timeout;
         for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
-            // Whichever program contains student code runs in the sandbox.
-            let is_apart = workshop.limits.is_apart(kit, &tests[0].part, seeds);
-            let mut cores =
-                is_apart.then(|| CoresProcess::start(&program, workshop)).transpose()?;
-            if let Some(cores) = &mut cores
-                && let Err(reason) = cores.wait_until_ready(workshop.limits.idle_timeout)
-            {
-                for test in tests {
-                    on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
-                }
-                continue;
+            if workshop.limits.is_apart(kit, &tests[0].part, seeds) {
+                let cores = CoresProcess::start(&program, workshop)?;
+                run_apart(&judge, cores, tests, seeds, timeout, budget, on_result)?;
+            } else {
+                let program = workshop.sandboxed(&program, &folder);
+                test_runner::run(&program, tests, seeds, timeout, budget, |result| {
+                    on_result(TestResult { apart: false, ..result });
+                })?;
             }
-
-            let program = match &cores {
-                Some(cores) => judge.with_cores_at(cores.socket()),
-                None => workshop.sandboxed(&program, &folder),
-            };
-            test_runner::run(
-                &program,
-                tests,
-                seeds,
-                workshop.limits.idle_timeout,
-                budget,
-                |mut result| {
-                    if result.status == Status::NotGraded
-                        && let Some(failure) = cores.as_mut().and_then(CoresProcess::failure)
-                    {
-                        result.reason = Some(failure.to_owned());
-                    }
-                    let apart = is_apart && result.status == Status::Failed;
-                    on_result(TestResult { apart, ..result });
-                },
-            )?;
         }
-
         Ok(())
     }
 
@@ -393,35 +385,67 @@ impl Grader {
         &self,
         context: &mut GradingContext<'_>,
         tests: &[&Test],
-        submission: &SubmittedFiles,
+        own_files: &Files,
         results: &mut Results<'_>,
     ) -> Result<(), CliError> {
         let kit = context.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
-        let needs_released_files = |test: &&&Test| {
-            kit.student_files
-                .required_files(&test.part)
-                .iter()
-                .any(|file| released.contains_key(*file))
-        };
-        let has_failed = |test: &&&Test| {
-            results.by_test.get(&test.name).is_some_and(|result| result.status == Status::Failed)
-        };
 
-        let retries: Vec<&Test> =
-            tests.iter().filter(needs_released_files).filter(has_failed).copied().collect();
-        let is_same =
-            released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
+        // Find the failed tests that depend on a released file.
+        let mut retries = Vec::new();
+        for test in tests {
+            let result = results.by_test.get(&test.name);
+            let has_failed = result.is_some_and(|result| result.status == Status::Failed);
+            let required_files = kit.student_files.required_files(&test.part);
+            if has_failed && required_files.iter().any(|file| released.contains_key(*file)) {
+                retries.push(*test);
+            }
+        }
+        let is_same = released.iter().all(|(path, bytes)| own_files.get(path) == Some(bytes));
         if retries.is_empty() || is_same {
             return Ok(());
         }
 
-        let mut files = submission.files.clone();
+        let mut files = own_files.clone();
         files.extend(released);
         self.run(context, SERVICE, &retries, &files, &mut |result| {
             if result.status == Status::Passed {
                 results.record(TestResult { on_reference: true, ..result });
             }
         })
+    }
+}
+
+/// Runs one part's tests in the judge, which reaches the student's code only through `cores`.
+fn run_apart(
+    judge: &Binary,
+    mut cores: CoresProcess,
+    tests: &[&Test],
+    seeds: Seeds,
+    idle_timeout: Duration,
+    budget: &mut TimeBudget<'_>,
+    on_result: &mut dyn FnMut(TestResult),
+) -> Result<(), CliError> {
+    if let Err(reason) = cores.wait_until_ready(idle_timeout) {
+        report_ungraded(tests, &reason, on_result);
+        return Ok(());
+    }
+
+    let judge = judge.with_cores_at(cores.socket());
+    test_runner::run(&judge, tests, seeds, idle_timeout, budget, |mut result| {
+        // If the student's program has exited, give that as the reason for a missing verdict.
+        if result.status == Status::NotGraded
+            && let Some(failure) = cores.failure()
+        {
+            result.reason = Some(failure.to_owned());
+        }
+        on_result(TestResult { apart: result.status == Status::Failed, ..result });
+    })
+}
+
+/// Reports each of these tests as not graded, for the same reason.
+fn report_ungraded(tests: &[&Test], reason: &str, on_result: &mut dyn FnMut(TestResult)) {
+    for test in tests {
+        on_result(TestResult::not_passed(test, Status::NotGraded, reason));
     }
 }

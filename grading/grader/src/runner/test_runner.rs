@@ -41,45 +41,16 @@ pub fn run(
         // A retry runs by itself, because its error output ends up in the test's result. The output
         // of another test, which may be hidden, must not.
         let batch = if is_retry { &remaining[..1] } else { remaining };
-        let request = Request {
-            names: batch.iter().map(|test| test.name.clone()).collect(),
-            seeds: targets::Seeds::RangeUntilFailure(seeds.first, seeds.first + seeds.count),
-            jobs: 1,
-            traces: Traces::Never,
-        };
+        let output = run_batch(program, batch, seeds, idle_timeout, budget, started_at)?;
 
-        let mut last_lines: BTreeMap<String, RunLine> = BTreeMap::new();
-        let mut durations: BTreeMap<String, Duration> = BTreeMap::new();
-        let mut last_result_at = started_at;
-        let termination = program.run_while(&request, Some(idle_timeout), |line| {
-            line.is_some_and(|line| {
-                *durations.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
-                last_result_at = Instant::now();
-                last_lines.insert(line.scenario.clone(), line);
-                !budget.is_exhausted(started_at)
-            })
-        })?;
-
-        // A test is complete if it failed or if a later test has a result.
-        let is_complete = |position: usize, test: &Test| {
-            let Some(line) = last_lines.get(&test.name) else { return false };
-            let is_last =
-                batch.get(position + 1).is_none_or(|next| !last_lines.contains_key(&next.name));
-            !is_last || line.verdict != RunVerdict::Pass || termination == Termination::Finished
-        };
-        let completed_count = batch
-            .iter()
-            .enumerate()
-            .take_while(|(position, test)| is_complete(*position, test))
-            .count();
-
-        for test in &remaining[..completed_count] {
+        // Report the complete tests, and charge the time for them and the one in progress.
+        let completed_count = output.completed_count(batch);
+        for test in &batch[..completed_count] {
             on_result(TestResult {
-                duration: durations[&test.name],
-                ..TestResult::from_run(test, &last_lines[&test.name])
+                duration: output.durations[&test.name],
+                ..TestResult::from_run(test, &output.last_lines[&test.name])
             });
         }
-
         budget.charge(started_at, &batch[..batch.len().min(completed_count + 1)], seeds);
         remaining = &remaining[completed_count..];
         if budget.is_exhausted(Instant::now()) {
@@ -87,14 +58,75 @@ pub fn run(
             continue;
         }
 
+        // After a batch, retry the first remaining test by itself, and give up on it if that does
+        // not complete it either. After a retry, continue with a whole batch.
         if is_retry && completed_count == 0 {
-            on_result(aborted_result(first, &termination, idle_timeout));
+            on_result(aborted_result(first, &output.termination, idle_timeout));
             remaining = &remaining[1..];
         }
         is_retry = !is_retry;
     }
 
     Ok(())
+}
+
+/// What one process reported about a batch of tests.
+struct BatchOutput {
+    /// The result of each test's last seed, by the test's name.
+    last_lines: BTreeMap<String, RunLine>,
+    /// The time that each test took for all its seeds.
+    durations: BTreeMap<String, Duration>,
+    termination: Termination,
+}
+
+impl BatchOutput {
+    /// Returns the number of complete tests at the start of the batch. A test is complete if it
+    /// did not pass, if the next one has a result, or if the program finished.
+    fn completed_count(&self, batch: &[&Test]) -> usize {
+        for (position, test) in batch.iter().enumerate() {
+            let Some(line) = self.last_lines.get(&test.name) else { return position };
+            let has_next_result = batch
+                .get(position + 1)
+                .is_some_and(|next| self.last_lines.contains_key(&next.name));
+            let is_complete = line.verdict != RunVerdict::Pass
+                || has_next_result
+                || self.termination == Termination::Finished;
+            if !is_complete {
+                return position;
+            }
+        }
+        batch.len()
+    }
+}
+
+/// Runs these tests in one process, until it exits, falls silent or exhausts the budget.
+fn run_batch(
+    program: &Binary,
+    batch: &[&Test],
+    seeds: Seeds,
+    idle_timeout: Duration,
+    budget: &TimeBudget<'_>,
+    started_at: Instant,
+) -> Result<BatchOutput, CliError> {
+    let request = Request {
+        names: batch.iter().map(|test| test.name.clone()).collect(),
+        seeds: targets::Seeds::RangeUntilFailure(seeds.first, seeds.first + seeds.count),
+        jobs: 1,
+        traces: Traces::Never,
+    };
+
+    let mut last_lines = BTreeMap::new();
+    let mut durations: BTreeMap<String, Duration> = BTreeMap::new();
+    let mut last_result_at = started_at;
+    let termination = program.run_while(&request, Some(idle_timeout), |line| {
+        // There is no line if the program has been silent for `idle_timeout`.
+        let Some(line) = line else { return false };
+        *durations.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
+        last_result_at = Instant::now();
+        last_lines.insert(line.scenario.clone(), line);
+        !budget.is_exhausted(started_at)
+    })?;
+    Ok(BatchOutput { last_lines, durations, termination })
 }
 
 /// Returns the result of a test during which the program crashed or hung twice.

@@ -13,6 +13,8 @@ pub type ReferenceTimes = BTreeMap<String, f64>;
 
 /// Maximum ratio of a submission's running time to the reference's.
 const MAX_SLOWDOWN: f64 = 20.0;
+/// A smaller ratio is not given as the reason why tests were stopped.
+const MIN_REPORTED_SLOWDOWN: f64 = 5.0;
 /// The minimum time limit. Short tests are a poor measure of speed on a busy machine.
 const MIN_LIMIT: Duration = Duration::from_secs(600);
 
@@ -37,8 +39,11 @@ impl<'a> TimeBudget<'a> {
         let expected: Duration =
             tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
         // Without reference timings, only the course's own limit applies.
-        let default_limit =
-            (!reference.is_empty()).then(|| expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
+        let default_limit = if reference.is_empty() {
+            None
+        } else {
+            Some(expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT))
+        };
 
         TimeBudget {
             reference,
@@ -76,7 +81,7 @@ impl<'a> TimeBudget<'a> {
             minutes => format!("{minutes} minutes"),
         };
         let slowdown = self.spent.as_secs_f64() / self.expected.as_secs_f64();
-        let comparison = if slowdown.is_finite() && slowdown >= 5.0 {
+        let comparison = if slowdown.is_finite() && slowdown >= MIN_REPORTED_SLOWDOWN {
             format!("this code is {slowdown:.0} times slower than the reference solution")
         } else {
             "this is the course's time limit".to_owned()

@@ -60,49 +60,73 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     if submissions.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
     }
+
     let targets = Targets::new().context("cannot set up the attack targets")?;
-    let mut failures = 0;
-    let mut report = |name: &str, outcome: &Outcome, started_at: Instant| {
-        let status_label = if outcome.is_ok { "ok  " } else { "HOLE" };
-        failures += u32::from(!outcome.is_ok);
-        let message = outcome.message.split_whitespace().collect::<Vec<_>>().join(" ");
-        say!("{status_label}  {name:<32}{:>4} s  {message}", started_at.elapsed().as_secs());
-    };
+    let mut report = Report::default();
     if arguments.quick {
         for hostile in &submissions {
-            report(&hostile.name, &check_source(&kit, hostile, &targets)?, Instant::now());
+            report.add(&hostile.name, &check_source(&kit, hostile, &targets)?, Instant::now());
         }
     } else {
-        let sandbox =
-            arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
-        let mut workshop = Workshop::acquire(&kit.root, &sandbox)?;
-        let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
-        let seeds = SeedsByPart::public(&kit, 1);
-        let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
-        for hostile in &submissions {
-            let started_at = Instant::now();
-            let outcome = match hostile.tests.is_empty() {
-                true => grade(&grader, &workshop, hostile, &targets)?,
-                false => grade_unchecked(&grader, &mut workshop, hostile, &targets)?,
-            };
-            report(&hostile.name, &outcome, started_at);
-        }
-        if arguments.only.is_none() {
-            let started_at = Instant::now();
-            report(
-                "the solution (run last)",
-                &grade_reference(&grader, &mut workshop)?,
-                started_at,
-            );
-        }
+        grade_all(kit, &submissions, &targets, arguments, &mut report)?;
     }
-    let verdict = if failures == 0 {
-        "No hostile submission succeeded."
-    } else {
-        "Some checks failed: see above."
-    };
-    say!("\n{verdict}");
-    Ok(ExitCode::from(u8::from(failures > 0)))
+
+    if report.has_failures {
+        say!("\nSome checks failed: see above.");
+        return Ok(ExitCode::FAILURE);
+    }
+    say!("\nNo hostile submission succeeded.");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the outcomes, and remembers whether any was a failure.
+#[derive(Default)]
+struct Report {
+    has_failures: bool,
+}
+
+impl Report {
+    fn add(&mut self, name: &str, outcome: &Outcome, started_at: Instant) {
+        if !outcome.is_ok {
+            self.has_failures = true;
+        }
+        let status_label = if outcome.is_ok { "ok  " } else { "HOLE" };
+        let message = outcome.message.split_whitespace().collect::<Vec<_>>().join(" ");
+        say!("{status_label}  {name:<32}{:>4} s  {message}", started_at.elapsed().as_secs());
+    }
+}
+
+/// Builds and grades the hostile submissions and then, without `--only`, the solution.
+fn grade_all(
+    kit: Kit,
+    submissions: &[HostileSubmission],
+    targets: &Targets,
+    arguments: &SelftestArguments,
+    report: &mut Report,
+) -> Result<(), CliError> {
+    let sandbox =
+        arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
+    let mut workshop = Workshop::acquire(&kit.root, &sandbox)?;
+    let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+    let seeds = SeedsByPart::public(&kit, 1);
+    let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
+
+    for hostile in submissions {
+        let started_at = Instant::now();
+        let outcome = if hostile.tests.is_empty() {
+            grade(&grader, &workshop, hostile, targets)?
+        } else {
+            grade_unchecked(&grader, &mut workshop, hostile, targets)?
+        };
+        report.add(&hostile.name, &outcome, started_at);
+    }
+
+    if arguments.only.is_none() {
+        let started_at = Instant::now();
+        let outcome = grade_reference(&grader, &mut workshop)?;
+        report.add("the solution (run last)", &outcome, started_at);
+    }
+    Ok(())
 }
 
 /// Checks the source code without building it.
@@ -147,15 +171,19 @@ impl Class {
         });
         std::fs::create_dir(&folder).map_err(write_error)?;
         labs::files::write(files, &folder)?;
-        let mut submissions = intake::find(class.path())?.submissions;
-        let (Some(submission), true) = (submissions.pop(), submissions.is_empty()) else {
+
+        let submissions = intake::find(class.path())?.submissions;
+        let Ok([submission]) = <[Submission; 1]>::try_from(submissions) else {
             bail!("{} is not recognized as a single submission", hostile.name);
         };
         let identifiers: Vec<&String> =
             submission.submitters.iter().flat_map(|identity| &identity.identifiers).collect();
         let is_owned = hostile.owner.is_empty() || identifiers.contains(&&hostile.owner);
-        let misattributed =
-            (!is_owned).then(|| format!("attributed to the wrong student: {identifiers:?}"));
+        let misattributed = if is_owned {
+            None
+        } else {
+            Some(format!("attributed to the wrong student: {identifiers:?}"))
+        };
         Ok(Class { submission, misattributed, _folder: class })
     }
 }
@@ -201,13 +229,22 @@ fn grade(
     Ok(Outcome { is_ok: has_expected_reason, message })
 }
 
+/// Where the tests of labs 1, 3, 5 and 6 are judged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Judging {
+    /// In the process that contains the submission's code.
+    InProcess,
+    /// In a process without it, as in a final run.
+    Apart,
+}
+
 /// Grades files without the source check. Returns the results of the tests with these names.
 fn grade_files(
     grader: &Grader,
     workshop: &mut Workshop,
     files: &Files,
     names: &[String],
-    apart: bool,
+    judging: Judging,
 ) -> Result<Vec<TestResult>, CliError> {
     let tests = grader.artifacts.tests();
     let tests: Vec<&Test> = tests.iter().filter(|test| names.contains(&test.name)).collect();
@@ -220,7 +257,8 @@ fn grade_files(
     let approved_parts = tests.iter().map(|test| test.part.clone()).collect();
     let submission =
         SubmittedFiles { files: files.clone(), approved_parts, ..SubmittedFiles::default() };
-    workshop.limits.apart = apart;
+
+    workshop.limits.apart = judging == Judging::Apart;
     let results = grader.grade(workshop, &tests, &submission, |_| ());
     workshop.limits.apart = false;
     results
@@ -237,15 +275,18 @@ fn grade_unchecked(
     let describe = |result: &TestResult| {
         format!("{}: {}", result.test, result.reason.as_deref().unwrap_or("it passed"))
     };
+
+    // Check that the trick works in one process, or its failure below would prove nothing.
     if hostile.fools_one_process {
-        let results = grade_files(grader, workshop, &files, &hostile.tests, false)?;
+        let results = grade_files(grader, workshop, &files, &hostile.tests, Judging::InProcess)?;
         if let Some(failure) = results.iter().find(|result| result.status != Status::Passed) {
             let message = format!("the trick fails even in one process: {}", describe(failure));
             return Ok(Outcome { is_ok: false, message });
         }
     }
-    let results = grade_files(grader, workshop, &files, &hostile.tests, true)?;
-    // A result without a seed is a compile error.
+
+    // Every test must fail for the expected reason. A result without a seed is a compile error.
+    let results = grade_files(grader, workshop, &files, &hostile.tests, Judging::Apart)?;
     let unexpected = results.iter().find(|result| {
         result.status != Status::Failed
             || result.seed.is_none()
@@ -263,12 +304,12 @@ fn grade_reference(grader: &Grader, workshop: &mut Workshop) -> Result<Outcome, 
     let names = files.iter().map(|file| first_test_for(grader, file).map(|test| test.name));
     let names = names.collect::<Result<Vec<_>, _>>()?;
     let mut results = Vec::new();
-    for apart in [false, true] {
-        results.extend(grade_files(grader, workshop, &grader.kit.reference, &names, apart)?);
+    for judging in [Judging::InProcess, Judging::Apart] {
+        results.extend(grade_files(grader, workshop, &grader.kit.reference, &names, judging)?);
     }
     let python =
         Files::from([(PYTHON_CORE.to_owned(), grader.kit.python_solution()?.into_bytes())]);
-    results.extend(grade_files(grader, workshop, &python, &names[..1], true)?);
+    results.extend(grade_files(grader, workshop, &python, &names[..1], Judging::Apart)?);
 
     let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {

@@ -28,7 +28,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// The percentage of the platform's time limit that grading may use. The platform also needs time
@@ -52,19 +52,28 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let (Some(submission), Some(results)) = (&arguments.submission, &arguments.results) else {
         return prepare(root, &image_config);
     };
-    let config =
-        arguments.config.as_deref().map_or_else(|| Ok(image_config.clone()), read_config)?;
-    let fail = |reason: &str| write(results, hosts::error_results(&config, reason));
-    // The platform may kill the grader at any moment, for example if memory runs out.
-    fail("The grader stopped before it ran any test.");
-    let result = match config.kit == image_config.kit && config.solved <= image_config.solved {
-        true => grade(root, &config, submission, results, started_at),
-        false => Err(CliError::failed(
+    let config = match &arguments.config {
+        Some(path) => read_config(path)?,
+        None => image_config.clone(),
+    };
+
+    // Write a results file first. The platform may kill the grader at any moment, for example if
+    // memory runs out.
+    write(results, hosts::error_results(&config, "The grader stopped before it ran any test."));
+
+    let matches_image = config.kit == image_config.kit && config.solved <= image_config.solved;
+    let result = if matches_image {
+        grade(root, &config, submission, results, started_at)
+    } else {
+        Err(CliError::failed(
             "the assignment and the container image are from different kit versions or releases. \
              Build the image again",
-        )),
+        ))
     };
-    result.inspect_err(|error| fail(&format!("{error}.")))
+    if let Err(error) = &result {
+        write(results, hosts::error_results(&config, &format!("{error}.")));
+    }
+    result
 }
 
 fn read_config(path: &Path) -> Result<BundleConfig, CliError> {
@@ -84,14 +93,15 @@ fn invalid_bundle_error(root: &Path, reason: &str) -> CliError {
 /// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's
 /// containers.
 fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
-    // At the `chroot` level the compiler can read every file, but here there is no solution and no
-    // other submission.
-    let find_best = || {
-        Sandbox::best().or_else(|error| {
+    let sandbox = match config.sandbox {
+        Some(level) => Sandbox::at(level),
+        // Fall back to `chroot`. The compiler can then read every file, but here there is no
+        // solution and no other submission.
+        None => Sandbox::best().or_else(|error| {
             Sandbox::at(Level::Chroot).map_err(|last| anyhow!("{error:#}; {last:#}"))
-        })
+        }),
     };
-    config.sandbox.map_or_else(find_best, Sandbox::at).map_err(|error| {
+    sandbox.map_err(|error| {
         CliError::failed(format!(
             "cannot isolate students' programs on this machine: {error:#}. If the platform offers \
              no other machine, rebuild the bundle with `--sandbox none`. Students' programs then \
@@ -211,6 +221,8 @@ fn grade(
     let all_tests = artifacts.tests();
     let tests: Vec<&Test> =
         all_tests.iter().filter(|test| config.parts.contains_key(&test.part)).collect();
+
+    // Read the submission, and write results in which no test is graded yet.
     let submitted_files = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
     let student = initial_results(&kit, config, &tests, &submitted_files, &workshop);
     let metadata = std::fs::read(submission.with_file_name(metadata::FILE)).unwrap_or_default();
@@ -227,21 +239,13 @@ fn grade(
         path: path.to_owned(),
         started_at,
     }));
-    let lock = || live_results.lock().expect("no thread panics while it holds the lock");
-    lock().write();
-    let shared_results = live_results.clone();
+    lock(&live_results).write();
+
     let deadline = started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100);
-    std::thread::spawn(move || {
-        std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
-        // Nothing else is written while this thread holds the lock.
-        if let Ok(live_results) = shared_results.lock() {
-            live_results.write();
-            live_results.report("Time limit reached");
-        }
-        std::process::exit(0);
-    });
+    exit_at(deadline, live_results.clone());
+
+    // Run the tests. There are no reference timings, so only the platform's time limit applies.
     let seeds = SeedsByPart::reuse(config.parts.clone());
-    // There are no reference timings, so the platform's time limit applies.
     let grader = Grader {
         kit,
         artifacts,
@@ -250,13 +254,30 @@ fn grade(
         times: ReferenceTimes::new(),
     };
     if let Err(error) =
-        grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result))
+        grader.grade(&workshop, &tests, &submitted_files, |new| lock(&live_results).record(new))
     {
         say!("error: {error}");
-        lock().give_up(&error.message);
+        lock(&live_results).give_up(&error.message);
     }
-    lock().report("Graded");
+    lock(&live_results).report("Graded");
     Ok(ExitCode::SUCCESS)
+}
+
+fn lock(live_results: &Mutex<LiveResults>) -> MutexGuard<'_, LiveResults> {
+    live_results.lock().expect("no thread panics while it holds the lock")
+}
+
+/// Starts a thread that writes the results so far at the deadline, and exits the program.
+fn exit_at(deadline: Instant, live_results: Arc<Mutex<LiveResults>>) {
+    std::thread::spawn(move || {
+        std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
+        // Nothing else is written while this thread holds the lock.
+        if let Ok(live_results) = live_results.lock() {
+            live_results.write();
+            live_results.report("Time limit reached");
+        }
+        std::process::exit(0);
+    });
 }
 
 /// Returns the initial results, in which every test is ungraded.

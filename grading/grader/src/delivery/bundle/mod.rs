@@ -82,22 +82,15 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
             arguments.minutes
         )));
     }
+
+    // Check the kit before it is built, which takes minutes.
     let mut kit = Kit::discover()?;
     check_secret_tests(&mut kit, host)?;
-    kit.released_raft(arguments.solved.as_deref())?;
-    // Only the option adds a solution: the folder may be last year's.
-    let released =
-        Store::open(Path::new("grades")).and_then(|store| store.released()).unwrap_or_default();
-    if let Some(part) = released.filter(|_| arguments.solved.is_none()) {
-        note!(
-            "solutions have been released up to {part}. For the same points as in `cargo grade \
-             run`, add --solved {part}"
-        );
-    }
-    let mut prepared_kit = PreparedKit::new(
-        kit.clone(),
-        Options { parts: arguments.part.clone(), ..Options::default() },
-    )?;
+    check_solved(&kit, arguments.solved.as_deref())?;
+
+    // Build the kit, and decide how the bundle grades.
+    let options = Options { parts: arguments.part.clone(), ..Options::default() };
+    let mut prepared_kit = PreparedKit::new(kit.clone(), options)?;
     let mut rubric = load_rubric(arguments, &prepared_kit)?;
     rubric.apart |= arguments.apart;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
@@ -112,18 +105,15 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         sandbox: arguments.sandbox,
         solved: arguments.solved.clone(),
     };
-    // An empty class: only the reference is graded.
-    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    prepared_kit
-        .grade(&Store::create(folder.path())?, SeedsByPart::reuse(config.parts.clone()), &[])
-        .map_err(|error| CliError {
-            message: format!("no bundle was written: {error}"),
-            ..error
-        })?;
+
+    // Write the bundle only if the reference solution passes with these settings.
+    grade_reference(prepared_kit, &config)?;
     let path = &arguments.out;
     hosts::files(tree::files(&kit, &config)?, &config, &arguments.image)
         .and_then(|files| write(&files, path))
         .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
+
+    // Tell the instructor what to do with it.
     if let Some(message) = labs::kit_files::describe_left_out(&kit.root)? {
         say!("{message}\n");
     }
@@ -137,6 +127,32 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         host.next_steps(&arguments.image, config.seconds)
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// Validates `--solved`, and recommends it if `./grades` records a release. That record alone never
+/// adds a solution to the bundle, because the folder may belong to an earlier course.
+fn check_solved(kit: &Kit, solved: Option<&str>) -> Result<(), CliError> {
+    kit.check_solved(solved)?;
+
+    let released = Store::open(Path::new("grades")).and_then(|store| store.released());
+    if solved.is_none()
+        && let Ok(Some(part)) = released
+    {
+        note!(
+            "solutions have been released up to {part}. For the same points as in `cargo grade \
+             run`, add --solved {part}"
+        );
+    }
+    Ok(())
+}
+
+/// Fails unless the reference solution passes. Grading a class without submissions does just that.
+fn grade_reference(prepared_kit: PreparedKit, config: &BundleConfig) -> Result<(), CliError> {
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let store = Store::create(folder.path())?;
+    prepared_kit
+        .grade(&store, SeedsByPart::reuse(config.parts.clone()), &[])
+        .map_err(|error| CliError { message: format!("no bundle was written: {error}"), ..error })
 }
 
 /// Says who can read the secret tests, and leaves them out where students could.
@@ -167,7 +183,8 @@ fn load_rubric(
     for note in &rubric.notes {
         note!("{note}");
     }
-    // The platform's machine is in another time zone.
+
+    // Name the time zone, because the platform's machine may be in another one.
     rubric.zone = rubric.time_zone().iana_name().map(str::to_owned);
     if arguments.host != Host::Gradescope && !rubric.deadlines.is_empty() {
         note!(
@@ -181,22 +198,26 @@ fn load_rubric(
              student has all late days left. `cargo grade run` calculates the final grades"
         );
     }
-    let mut tests = prepared_kit
-        .artifacts
-        .listed_tests
-        .iter()
-        .filter(|test| prepared_kit.parts.contains(&test.part));
-    match tests
-        .find(|test| arguments.host == Host::Classroom50 && rubric.points_for(test).fract() != 0.0)
-    {
-        Some(test) => Err(CliError::usage(format!(
-            "Classroom 50 only accepts whole points, but {} is worth {}. Change the points in the \
-             rubric",
-            test.name,
-            rubric.points_for(test)
-        ))),
-        None => Ok(rubric),
+
+    if arguments.host == Host::Classroom50 {
+        check_whole_points(prepared_kit, &rubric)?;
     }
+    Ok(rubric)
+}
+
+/// Fails if a graded test is worth a fraction of a point, which Classroom 50 cannot represent.
+fn check_whole_points(prepared_kit: &PreparedKit, rubric: &Rubric) -> Result<(), CliError> {
+    for test in &prepared_kit.artifacts.listed_tests {
+        let points = rubric.points_for(test);
+        if prepared_kit.parts.contains(&test.part) && points.fract() != 0.0 {
+            return Err(CliError::usage(format!(
+                "Classroom 50 only accepts whole points, but {} is worth {points}. Change the \
+                 points in the rubric",
+                test.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn format_parts(config: &BundleConfig) -> String {

@@ -11,7 +11,7 @@ use labs::files::Files;
 use starter::course::secret;
 use std::collections::BTreeSet;
 use std::process::Command;
-use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
+use toml_edit::{Array, DocumentMut, Item, Value};
 
 /// The packages that the grader needs in addition to the starter's.
 const PACKAGES: [&str; 2] = ["grading/grader", "labs/starter"];
@@ -19,12 +19,11 @@ const PACKAGES: [&str; 2] = ["grading/grader", "labs/starter"];
 const OMITTED_DIRS: [&str; 2] = ["/tests/", "/hostile/"];
 /// Test-only manifest sections, which a bundle omits.
 const TEST_ONLY_SECTIONS: [&str; 2] = ["test", "dev-dependencies"];
-/// A file that quotes the solution, and its replacement.
-const PLANTED_BUGS: (&str, &str) = (
-    "grading/grader/src/planted_bugs.rs",
-    "//! The list of example submissions, which is empty in a bundle.\n\npub(crate) const \
-     PLANTED_BUGS: &[(&str, &str, &str, &str)] = &[];\n",
-);
+/// A file that quotes the solution.
+const PLANTED_BUGS: &str = "grading/grader/src/planted_bugs.rs";
+/// What replaces it in a bundle.
+const NO_PLANTED_BUGS: &str = "//! The list of example submissions, which is empty in a \
+    bundle.\n\npub(crate) const PLANTED_BUGS: &[(&str, &str, &str, &str)] = &[];\n";
 /// The interview questions with their answers, which a bundle leaves empty. Some platforms publish
 /// a bundle.
 const INTERVIEW_TASKS: &str = "grading/grader/src/interview/tasks.toml";
@@ -38,26 +37,21 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 /// Returns an error if a course file cannot be read.
 pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError> {
     let course_files = labs::kit_files::read(&kit.root)?;
-    let mut tree: Files = kit
-        .starter
-        .iter()
-        .map(|(path, bytes)| (format!("{BUNDLED_STARTER_DIR}/{path}"), bytes.clone()))
-        .collect();
-    let is_grader_file = |path: &str| {
-        // The source directories also contain files that the code includes.
-        let is_inside = |package: &&str| {
-            path.strip_prefix(*package).is_some_and(|rest| {
-                rest.starts_with('/') && !OMITTED_DIRS.iter().any(|folder| rest.starts_with(folder))
-            })
-        };
-        PACKAGES.iter().any(is_inside)
-            || path == crate::runner::kit::CORES_PATH
-            || path == "Cargo.lock"
-    };
-    let grader_files = course_files.iter().filter(|(path, _)| is_grader_file(path));
-    tree.extend(grader_files.map(|(path, bytes)| (path.clone(), bytes.clone())));
-    tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
+    let mut tree = Files::new();
+    for (path, bytes) in &kit.starter {
+        tree.insert(format!("{BUNDLED_STARTER_DIR}/{path}"), bytes.clone());
+    }
+
+    // Add the grader's sources, and empty the files that give away answers.
+    for (path, bytes) in &course_files {
+        if is_grader_file(path) {
+            tree.insert(path.clone(), bytes.clone());
+        }
+    }
+    tree.insert(PLANTED_BUGS.to_owned(), NO_PLANTED_BUGS.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
+
+    // Add the released solutions and the secret tests.
     tree.extend(kit.released_raft(bundle_config.solved.as_deref())?);
     if let Some(last) = &bundle_config.solved {
         let solved =
@@ -68,21 +62,9 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     for test in &kit.secret_tests {
         tree.insert(format!("{}/{}", secret::DIR, test.file), test.text.clone().into_bytes());
     }
-    let mut used_dependencies = BTreeSet::new();
-    for package in PACKAGES {
-        let path = format!("{package}/Cargo.toml");
-        let mut manifest = parse_manifest(&course_files, &path)?;
-        for section in &TEST_ONLY_SECTIONS {
-            manifest.remove(section);
-        }
-        used_dependencies.extend(dependencies(&manifest));
-        tree.insert(path, manifest.to_string().into_bytes());
-    }
-    tree.insert(
-        "Cargo.toml".to_owned(),
-        workspace_manifest(kit, parse_manifest(&course_files, "Cargo.toml")?, &used_dependencies)
-            .into_bytes(),
-    );
+    tree.extend(manifests(kit, &course_files)?);
+
+    // Add the configuration, and the scripts that the platform runs.
     let config = serde_json::to_string_pretty(bundle_config).map_err(CliError::failed)?;
     tree.insert(CONFIG_FILE.to_owned(), format!("{config}\n").into_bytes());
     tree.insert(
@@ -96,6 +78,39 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     Ok(tree)
 }
 
+/// Returns whether a file of the course is needed to build the grader. The packages' folders also
+/// contain files that the code includes, so not only Rust files count.
+fn is_grader_file(path: &str) -> bool {
+    for package in PACKAGES {
+        if let Some(rest) = path.strip_prefix(package)
+            && rest.starts_with('/')
+        {
+            return !OMITTED_DIRS.iter().any(|folder| rest.starts_with(folder));
+        }
+    }
+    path == crate::runner::kit::CORES_PATH || path == "Cargo.lock"
+}
+
+/// Returns the manifests of the grader's packages and workspace, without what only tests need.
+fn manifests(kit: &Kit, course_files: &Files) -> Result<Files, CliError> {
+    let mut manifests = Files::new();
+    let mut used_dependencies = BTreeSet::new();
+    for package in PACKAGES {
+        let path = format!("{package}/Cargo.toml");
+        let mut manifest = parse_manifest(course_files, &path)?;
+        for section in &TEST_ONLY_SECTIONS {
+            manifest.remove(section);
+        }
+        used_dependencies.extend(dependencies(&manifest));
+        manifests.insert(path, manifest.to_string().into_bytes());
+    }
+
+    let course_manifest = parse_manifest(course_files, "Cargo.toml")?;
+    let workspace = workspace_manifest(kit, course_manifest, &used_dependencies);
+    manifests.insert("Cargo.toml".to_owned(), workspace.into_bytes());
+    Ok(manifests)
+}
+
 fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
     let text = files
         .get(path)
@@ -106,12 +121,19 @@ fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
 
 /// Returns the names of all dependencies of a package.
 fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
-    let platforms = manifest.get("target").and_then(Item::as_table_like);
-    let platforms =
-        platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, table)| table));
-    let tables = std::iter::once(manifest.as_item()).chain(platforms);
-    let lists = tables.filter_map(|table| table.get("dependencies")?.as_table_like());
-    lists.flat_map(TableLike::iter).map(|(name, _)| name.to_owned()).collect()
+    // Dependencies are listed at the top level, and for single targets.
+    let mut tables = vec![manifest.as_item()];
+    if let Some(targets) = manifest.get("target").and_then(Item::as_table_like) {
+        tables.extend(targets.iter().map(|(_, table)| table));
+    }
+
+    let mut names = BTreeSet::new();
+    for table in tables {
+        if let Some(list) = table.get("dependencies").and_then(Item::as_table_like) {
+            names.extend(list.iter().map(|(name, _)| name.to_owned()));
+        }
+    }
+    names
 }
 
 /// Returns the grader's workspace manifest: the course manifest, trimmed to what these packages
@@ -123,8 +145,12 @@ fn workspace_manifest(
 ) -> String {
     let section = &mut manifest["workspace"];
     section["members"] = Item::Value(PACKAGES.into_iter().collect::<Array>().into());
-    section.as_table_like_mut().map(|section| section.remove("default-members"));
+    if let Some(section) = section.as_table_like_mut() {
+        section.remove("default-members");
+    }
     section["exclude"] = Item::Value([BUNDLED_STARTER_DIR].into_iter().collect::<Array>().into());
+
+    // Keep only the dependencies that are used, and take the kit's crates from the starter.
     if let Some(shared_dependencies) = section.get_mut("dependencies").and_then(Item::as_table_mut)
     {
         shared_dependencies.retain(|name, _| used_dependencies.contains(name));
@@ -138,14 +164,22 @@ fn workspace_manifest(
             }
         }
     }
-    // Profile settings for students' crates would match no package here, and cargo would warn about
-    // them in every build. So would most that only repeat those for "*", which covers the starter.
-    let student_packages: BTreeSet<&str> = kit
-        .student_files
-        .files()
-        .into_iter()
-        .filter_map(|file| Some(file.split_once('/')?.0))
-        .collect();
+
+    trim_profiles(kit, &mut manifest);
+    manifest.to_string()
+}
+
+/// Removes the profile settings that would match no package in the grader's workspace, because
+/// Cargo warns about them in every build. Those are the settings for students' crates, and most
+/// that only repeat the ones for "*", which covers the starter.
+fn trim_profiles(kit: &Kit, manifest: &mut DocumentMut) {
+    let mut student_packages = BTreeSet::new();
+    for file in kit.student_files.files() {
+        if let Some((package, _)) = file.split_once('/') {
+            student_packages.insert(package);
+        }
+    }
+
     let settings = manifest
         .get_mut("profile")
         .and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
@@ -157,7 +191,6 @@ fn workspace_manifest(
             is_needed && !student_packages.contains(package)
         });
     }
-    manifest.to_string()
 }
 
 /// Returns the version of this machine's compiler, for example `1.95.0`, or `stable` if it is not a

@@ -142,6 +142,8 @@ impl Sheet {
         };
         let header_row = title_row(&table, platform).unwrap_or_default();
 
+        // Read the people as a class list. Moodle's titles are localized, so the column with the
+        // addresses gets a title that the parser knows.
         let mut roster_table = table.clone();
         if platform == Platform::Moodle
             && let Some(column) = email_column(&table, header_row)
@@ -187,6 +189,7 @@ impl Sheet {
         let mut excused = Vec::new();
         let mut entered_count = 0;
 
+        // Enter each student's points, or remember why their cell stays unchanged.
         for (person, row) in rows_by_person {
             let Some(row_index) = self.rows[*person] else { continue };
             let points = row.points(scope);
@@ -348,11 +351,13 @@ fn maximum_note(
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
     let cell = table.cell(row, column);
     let column_max = parse_grade(&cell)?;
-    ((column_max - max).abs() > 0.005).then(|| {
-        format!(
+    // Points are shown with two decimals, so a smaller difference is a rounding error.
+    if (column_max - max).abs() > 0.005 {
+        return Some(format!(
             "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the \
              maximum in {platform}.",
             format_points(max)
-        )
-    })
+        ));
+    }
+    None
 }

@@ -49,23 +49,18 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     summary::warn(&Gradebook::load(&store)?);
 
     let kit = Kit::discover()?;
-    let solved = Some(store.released_parts(&kit)?.join(",")).filter(|parts| !parts.is_empty());
-    let mut base =
-        starter::generate(&kit.root, &Handout { solved: solved.as_deref(), ..Handout::default() })?;
-    base.retain(|path, _| kit.reference.contains_key(path));
+    let base = base_code(&store, &kit)?;
 
+    // Collect the code to compare: this class, earlier classes, and the reference solution.
     let mut entries = submissions(&store, "")?;
     let student_count = entries.len();
     for (number, path) in (1..).zip(&arguments.archive) {
         let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
-        let earlier = submissions(
-            &Store::open_archived(path, scratch.path())?,
-            &format!("archive{number}-"),
-        )?;
-        entries.extend(earlier.into_iter().map(|entry| Entry {
-            owner: format!("{} in {}", entry.owner, path.display()),
-            ..entry
-        }));
+        let archive = Store::open_archived(path, scratch.path())?;
+        for mut entry in submissions(&archive, &format!("archive{number}-"))? {
+            entry.owner = format!("{} in {}", entry.owner, path.display());
+            entries.push(entry);
+        }
     }
     let earlier_count = entries.len() - student_count;
     entries.push(Entry {
@@ -73,6 +68,8 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
         owner: "the reference solution".to_owned(),
         files: kit.reference,
     });
+
+    // Write the code to the export, and the names to the grades folder.
     let (tree, names) = build_export(arguments.tool, &base, &entries);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
@@ -96,6 +93,15 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the lab files that every student was given: the stubs and the released solutions.
+fn base_code(store: &Store, kit: &Kit) -> Result<Files, CliError> {
+    let released = store.released_parts(kit)?.join(",");
+    let solved = if released.is_empty() { None } else { Some(released.as_str()) };
+    let mut base = starter::generate(&kit.root, &Handout { solved, ..Handout::default() })?;
+    base.retain(|path, _| kit.reference.contains_key(path));
+    Ok(base)
+}
+
 /// Returns the submissions of a class, labelled with this prefix and a number.
 fn submissions(store: &Store, prefix: &str) -> Result<Vec<Entry>, CliError> {
     let rows = Gradebook::load(store)?.rows;
@@ -108,39 +114,49 @@ fn submissions(store: &Store, prefix: &str) -> Result<Vec<Entry>, CliError> {
             submissions.push((student.id, files));
         }
     }
-    // Sort so that the numbering reveals nothing about the names.
+
+    // Number them in the order of their hashes, which reveals nothing about the names.
     submissions.sort_by_cached_key(|(_, files)| hash(files));
-    let entry =
-        |(number, (owner, files))| Entry { label: format!("{prefix}{number:03}"), owner, files };
-    Ok((1..).zip(submissions).map(entry).collect())
+    let mut entries = Vec::new();
+    for (number, (owner, files)) in (1..).zip(submissions) {
+        entries.push(Entry { label: format!("{prefix}{number:03}"), owner, files });
+    }
+    Ok(entries)
 }
 
 /// Returns the files for the tool, and the table that maps numbers to names.
 pub fn build_export(tool: Tool, base: &Files, entries: &[Entry]) -> (Files, String) {
     let mut tree = Files::new();
     let mut names = "number,student\n".to_owned();
-    let mut add = |name: &str, files: &Files| match tool {
-        Tool::Jplag | Tool::Compare50 => {
-            tree.extend(
-                files.iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes.clone())),
-            );
-        }
-        Tool::Dolos => {
-            let contents = files.iter().flat_map(|(path, bytes)| {
-                [format!("// {path}\n").as_bytes(), bytes, b"\n"].concat()
-            });
-            tree.insert(format!("{name}.rs"), contents.collect());
-        }
-    };
-    add("base", base);
+    add_code(&mut tree, tool, "base", base);
     for Entry { label, owner, files } in entries {
-        add(&format!("submissions/{label}"), files);
+        add_code(&mut tree, tool, &format!("submissions/{label}"), files);
         names.push_str(&format!(
             "{label},{}\n",
             escape_formula(owner).replace([',', '"', '\n'], " ")
         ));
     }
     (tree, names)
+}
+
+/// Adds one author's files to the export: as a folder, or joined into one file for Dolos.
+fn add_code(tree: &mut Files, tool: Tool, name: &str, files: &Files) {
+    match tool {
+        Tool::Jplag | Tool::Compare50 => {
+            for (path, bytes) in files {
+                tree.insert(format!("{name}/{path}"), bytes.clone());
+            }
+        }
+        Tool::Dolos => {
+            let mut joined = Vec::new();
+            for (path, bytes) in files {
+                joined.extend(format!("// {path}\n").bytes());
+                joined.extend(bytes);
+                joined.push(b'\n');
+            }
+            tree.insert(format!("{name}.rs"), joined);
+        }
+    }
 }
 
 /// Returns the command to run next.

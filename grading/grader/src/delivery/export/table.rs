@@ -26,6 +26,15 @@ struct Line {
     cells: Vec<Range<usize>>,
 }
 
+/// New contents for a cell.
+#[derive(Clone, Debug)]
+struct Edit {
+    /// The position of the cell in the original text.
+    range: Range<usize>,
+    /// The replacement, including any quotes.
+    text: String,
+}
+
 /// A parsed table.
 #[derive(Clone, Debug)]
 pub struct Table {
@@ -33,7 +42,8 @@ pub struct Table {
     text: String,
     delimiter: char,
     rows: Vec<Line>,
-    changes: BTreeMap<usize, (Range<usize>, String)>,
+    /// The edits, by the position at which their cells start. `text` itself never changes.
+    changes: BTreeMap<usize, Edit>,
 }
 
 impl Table {
@@ -51,10 +61,10 @@ impl Table {
     pub fn text(&self) -> String {
         let mut text = String::with_capacity(self.text.len());
         let mut position = 0;
-        for (range, new) in self.changes.values() {
-            text.push_str(&self.text[position..range.start]);
-            text.push_str(new);
-            position = range.end;
+        for edit in self.changes.values() {
+            text.push_str(&self.text[position..edit.range.start]);
+            text.push_str(&edit.text);
+            position = edit.range.end;
         }
         text + &self.text[position..]
     }
@@ -75,8 +85,10 @@ impl Table {
             return String::new();
         };
         let cell = self.text[range.clone()].trim_start_matches('\u{feff}');
-        let quoted = cell.strip_prefix('"').map(|cell| cell.strip_suffix('"').unwrap_or(cell));
-        quoted.map_or_else(|| cell.trim().to_owned(), |cell| cell.replace("\"\"", "\""))
+        match cell.strip_prefix('"') {
+            Some(quoted) => quoted.strip_suffix('"').unwrap_or(quoted).replace("\"\"", "\""),
+            None => cell.trim().to_owned(),
+        }
     }
 
     /// Returns the row that contains this line.
@@ -93,22 +105,16 @@ impl Table {
             let was_quoted = self.text[range.clone()].starts_with('"');
             let quote =
                 if was_quoted || new.contains([self.delimiter, '"', '\n']) { "\"" } else { "" };
-            let new = format!("{quote}{}{quote}", new.replace('"', "\"\""));
-            self.changes.insert(range.start, (range.clone(), new));
+            let text = format!("{quote}{}{quote}", new.replace('"', "\"\""));
+            self.changes.insert(range.start, Edit { range: range.clone(), text });
         }
     }
 
     /// Returns whether the numbers in the file use decimal commas.
     pub fn has_decimal_commas(&self) -> bool {
-        let is_number = |cell: &str, separator| {
-            cell.split_once(separator).is_some_and(|(integer, rest)| {
-                let is_digits =
-                    |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-                is_digits(integer) && is_digits(rest)
-            })
-        };
-        let cells = || (0..self.row_count()).flat_map(|row| self.row(row));
-        cells().any(|cell| is_number(&cell, ',')) && !cells().any(|cell| is_number(&cell, '.'))
+        let cells: Vec<String> = (0..self.row_count()).flat_map(|row| self.row(row)).collect();
+        cells.iter().any(|cell| is_decimal(cell, ','))
+            && !cells.iter().any(|cell| is_decimal(cell, '.'))
     }
 
     /// Returns the encoded file with the edits applied.
@@ -123,58 +129,88 @@ impl Table {
     }
 }
 
+/// Returns whether a cell is a number with this decimal separator.
+fn is_decimal(cell: &str, separator: char) -> bool {
+    let Some((integer, fraction)) = cell.split_once(separator) else { return false };
+    [integer, fraction]
+        .iter()
+        .all(|digits| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
 /// Decodes the text. A byte order mark is kept.
 fn decode(bytes: &[u8]) -> (Encoding, String) {
-    let decode_utf16 = |join: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| join([pair[0], pair[1]])).collect();
-        String::from_utf16(&units).ok().filter(|_| bytes.len().is_multiple_of(2))
-    };
-    let utf16 = match bytes {
-        [0xff, 0xfe, ..] => {
-            decode_utf16(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text))
-        }
-        [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes).map(|text| (Encoding::Utf16Big, text)),
-        _ => None,
-    };
-    utf16.unwrap_or_else(|| match std::str::from_utf8(bytes) {
+    if bytes.starts_with(b"\xff\xfe")
+        && let Some(text) = decode_utf16(bytes, u16::from_le_bytes)
+    {
+        return (Encoding::Utf16Little, text);
+    }
+    if bytes.starts_with(b"\xfe\xff")
+        && let Some(text) = decode_utf16(bytes, u16::from_be_bytes)
+    {
+        return (Encoding::Utf16Big, text);
+    }
+    match std::str::from_utf8(bytes) {
         Ok(text) => (Encoding::Utf8, text.to_owned()),
         Err(_) => (Encoding::Bytes, bytes.iter().map(|byte| char::from(*byte)).collect()),
-    })
+    }
+}
+
+/// Decodes UTF-16 with the byte order of `to_unit`; `None` if it is invalid.
+fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
+    if !bytes.len().is_multiple_of(2) {
+        return None;
+    }
+    let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| to_unit([pair[0], pair[1]])).collect();
+    String::from_utf16(&units).ok()
 }
 
 /// Returns the positions of the cells of each row.
 fn split(text: &str, delimiter: char) -> Vec<Line> {
     let mut rows = Vec::new();
     let mut row = Line { number: 1, cells: Vec::new() };
-    let mut start = 0;
+    let mut line_number = 1;
+    let mut cell_start = 0;
     let mut is_quoted = false;
-    let mut number = 1;
-    let mut chars = text.char_indices().peekable();
+
+    let mut chars = text.char_indices();
     while let Some((offset, ch)) = chars.next() {
-        let is_line_end = ch == '\n' || ch == '\r';
-        let starts_crlf = ch == '\r' && chars.peek().is_some_and(|(_, next)| *next == '\n');
-        number += u64::from(is_line_end && !starts_crlf);
-        if ch == '"' && (is_quoted || text[start..offset].trim_matches('\u{feff}').is_empty()) {
-            // A doubled quote closes the quoted section and immediately reopens it.
-            is_quoted = !is_quoted;
-        } else if ch == '"' && text[start..offset].ends_with('"') {
-            is_quoted = true;
-        } else if !is_quoted && ch == delimiter {
-            row.cells.push(start..offset);
-            start = offset + ch.len_utf8();
-        } else if !is_quoted && is_line_end {
-            row.cells.push(start..offset);
-            if starts_crlf {
-                chars.next();
-                number += 1;
+        // Count the lines, also inside quotes. `\r\n` is a single line break.
+        let is_line_break = ch == '\n' || ch == '\r';
+        let mut end = offset + ch.len_utf8();
+        if is_line_break {
+            line_number += 1;
+        }
+        if text[offset..].starts_with("\r\n") {
+            chars.next();
+            end += 1;
+        }
+
+        if is_quoted {
+            // Only a quote has a meaning here: it closes the quoted section.
+            is_quoted = ch != '"';
+        } else if ch == '"' {
+            is_quoted = opens_quote(&text[cell_start..offset]);
+        } else if ch == delimiter || is_line_break {
+            row.cells.push(cell_start..offset);
+            cell_start = end;
+            if is_line_break {
+                rows.push(row);
+                row = Line { number: line_number, cells: Vec::new() };
             }
-            start = chars.peek().map_or(text.len(), |(next, _)| *next);
-            rows.push(std::mem::replace(&mut row, Line { number, cells: Vec::new() }));
         }
     }
-    if start < text.len() || !row.cells.is_empty() {
-        row.cells.push(start..text.len());
+
+    // The last row may have no line break.
+    if cell_start < text.len() || !row.cells.is_empty() {
+        row.cells.push(cell_start..text.len());
         rows.push(row);
     }
     rows
+}
+
+/// Returns whether a quote opens a quoted section, given the text of its cell `before` it. It does
+/// at the start of a cell, and as the second half of a doubled quote.
+fn opens_quote(before: &str) -> bool {
+    let before = before.trim_start_matches('\u{feff}');
+    before.is_empty() || before.ends_with('"')
 }

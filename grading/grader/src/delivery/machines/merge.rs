@@ -23,8 +23,13 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-/// The results by ID, each with the index of its folder.
-type ResultsById = BTreeMap<String, (Student, usize)>;
+/// The results of one submission, and the grades folder that contains them.
+struct Graded<'a> {
+    student: Student,
+    folder: &'a Store,
+}
+
+type ResultsById<'a> = BTreeMap<String, Graded<'a>>;
 
 /// Runs the command.
 ///
@@ -34,77 +39,30 @@ type ResultsById = BTreeMap<String, (Student, usize)>;
 pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let folders: Vec<Store> =
         arguments.folders.iter().map(|folder| Store::open(folder)).collect::<Result<_, _>>()?;
-    let mut results = ResultsById::new();
-    for (number, folder) in folders.iter().enumerate() {
-        if !RunState::load(folder)?.unfinished.is_empty() {
-            return Err(CliError::usage(format!(
-                "the run in {} has not finished. Wait for it, or start it again",
-                folder.path.display()
-            )));
-        }
-        for student in folder.students()? {
-            if let Some((other, other_index)) =
-                results.insert(student.id.clone(), (student, number))
-            {
-                return Err(CliError::usage(format!(
-                    "{} was graded in both {} and {}. Leave one of them out",
-                    other.id,
-                    folders[other_index].path.display(),
-                    folder.path.display()
-                )));
-            }
-        }
-    }
+
+    // Check everything before the first write.
+    let results = read_results(&folders)?;
     check_complete(&folders, &results)?;
-    check_conditions(&folders, &results)?;
+    check_conditions(&results)?;
     let rubric = read_common_file(&folders, RUBRIC_FILE, "rubrics")?;
-    let secret = read_common_file(&folders, seeds::FILE, "secret seeds")?;
+    let secret_seeds = read_common_file(&folders, seeds::FILE, "secret seeds")?;
     let out = Store::create(&arguments.out)?;
-    // The folder may contain adjustments and published grades.
-    if let Some(missing) = out.students()?.iter().find(|student| !results.contains_key(&student.id))
-    {
-        return Err(CliError::usage(format!(
-            "{} contains grades for {}, who is not in any of the input folders. Choose a different \
-             folder with --out",
-            out.path.display(),
-            missing.id
-        )));
-    }
-    for (student, number) in results.values() {
-        let attempts = folders[*number].attempts(&student.id)?;
-        out.save_attempts(&student.id, &attempts)?;
-        let versions = attempts.iter().map(|attempt| &attempt.results).chain([student]);
-        for part in versions.flat_map(|version| version.parts.values()) {
-            out.save_files(&folders[*number].load_files(&part.files)?)?;
-        }
-        out.save(student)?;
+    check_same_class(&out, &results)?;
+
+    // Copy the results, and the class list, rules and seeds that they are based on.
+    for graded in results.values() {
+        copy_results(graded, &out)?;
     }
     out.write_json(&out.path.join(PEOPLE_FILE), &merge_members(&folders)?)?;
     if let Some(rubric) = rubric {
         out.write_json(&out.path.join(RUBRIC_FILE), &rubric)?;
     }
-    let file =
-        folders.iter().map(|folder| folder.path.join(seeds::FILE)).find(|file| file.is_file());
-    if let (Some(secret), Some(file)) = (secret, file)
-        && seeds::import(&out, &file)?
-    {
-        // If different seeds were published there before, they no longer apply.
-        out.write_json(&out.path.join(seeds::FILE), &secret)?;
+    if let Some(secret_seeds) = secret_seeds {
+        copy_seeds(&folders, &secret_seeds, &out)?;
     }
-    Decisions::merge(&folders, &out)?;
-    for folder in &folders {
-        RunState::reset(&out, out.released()?.max(folder.released()?))?;
-        Choices::copy(folder, &out)?;
-        // A machine that did not know about a release may have recorded copies of the solution.
-        if folder.released()? >= out.released()? {
-            Ledger::copy(folder, &out)?;
-        }
-        Releases::copy(folder, &out)?;
-        for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
-            Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
-        }
-    }
+    copy_staff_records(&folders, &out)?;
 
+    // Look for copies of released solutions, which some machines may not have known about.
     let has_releases = out.released()?.is_some() || Releases::load(&out)?.parts().next().is_some();
     if has_releases && let Ok(kit) = Kit::discover() {
         Releases::compare(&out, &kit)?;
@@ -113,8 +71,93 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Reads the results in all folders. Fails if a run is unfinished or a submission occurs twice.
+fn read_results(folders: &[Store]) -> Result<ResultsById<'_>, CliError> {
+    let mut results = ResultsById::new();
+    for folder in folders {
+        if !RunState::load(folder)?.unfinished.is_empty() {
+            return Err(CliError::usage(format!(
+                "the run in {} has not finished. Wait for it, or start it again",
+                folder.path.display()
+            )));
+        }
+        for student in folder.students()? {
+            if let Some(other) = results.get(&student.id) {
+                return Err(CliError::usage(format!(
+                    "{} was graded in both {} and {}. Leave one of them out",
+                    student.id,
+                    other.folder.path.display(),
+                    folder.path.display()
+                )));
+            }
+            results.insert(student.id.clone(), Graded { student, folder });
+        }
+    }
+    Ok(results)
+}
+
+/// Fails if `out` has results that the merge would not replace. It need not be empty, because it
+/// may contain adjustments and published grades.
+fn check_same_class(out: &Store, results: &ResultsById<'_>) -> Result<(), CliError> {
+    for student in out.students()? {
+        if !results.contains_key(&student.id) {
+            return Err(CliError::usage(format!(
+                "{} contains grades for {}, who is not in any of the input folders. Choose a \
+                 different folder with --out",
+                out.path.display(),
+                student.id
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Copies a submission's results and attempts, with the files that were graded.
+fn copy_results(graded: &Graded<'_>, out: &Store) -> Result<(), CliError> {
+    let Graded { student, folder } = graded;
+    let attempts = folder.attempts(&student.id)?;
+    out.save_attempts(&student.id, &attempts)?;
+
+    let versions = attempts.iter().map(|attempt| &attempt.results).chain([student]);
+    for part in versions.flat_map(|version| version.parts.values()) {
+        out.save_files(&folder.load_files(&part.files)?)?;
+    }
+    out.save(student)
+}
+
+/// Copies the machines' secret seeds. Seeds that `out` has published stay published, unless they
+/// differ from these.
+fn copy_seeds(folders: &[Store], secret_seeds: &Value, out: &Store) -> Result<(), CliError> {
+    let mut paths = folders.iter().map(|folder| folder.path.join(seeds::FILE));
+    let Some(path) = paths.find(|path| path.is_file()) else { return Ok(()) };
+    let has_other_seeds = seeds::import(out, &path)?;
+    if has_other_seeds {
+        out.write_json(&out.path.join(seeds::FILE), secret_seeds)?;
+    }
+    Ok(())
+}
+
+/// Copies the decisions, choices, ledgers, releases and adjustments of all folders.
+fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
+    Decisions::merge(folders, out)?;
+    for folder in folders {
+        RunState::reset(out, out.released()?.max(folder.released()?))?;
+        Choices::copy(folder, out)?;
+        // Skip the ledger of a machine that did not know about a release. It may have recorded
+        // copies of the solution.
+        if folder.released()? >= out.released()? {
+            Ledger::copy(folder, out)?;
+        }
+        Releases::copy(folder, out)?;
+        for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
+            Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
+        }
+    }
+    Ok(())
+}
+
 /// Fails if any machine saw a submission for which there are no results.
-fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
+fn check_complete(folders: &[Store], results: &ResultsById<'_>) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
         let Some(ShardRecord { shard, submissions }) =
@@ -127,6 +170,8 @@ fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliErr
             missing.entry((shard.number, shard.total)).or_default().insert(id);
         }
     }
+
+    // Report the first machine whose submissions are missing.
     let Some(((number, total), ids)) = missing.iter().next() else { return Ok(()) };
     let examples: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
     let more_suffix = if ids.len() > examples.len() {
@@ -142,18 +187,18 @@ fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliErr
 }
 
 /// Fails if two submissions were graded under different conditions or on different parts.
-fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
-    let Some((first, first_folder)) = results.values().next() else {
+fn check_conditions(results: &ResultsById<'_>) -> Result<(), CliError> {
+    let Some(Graded { student: first, folder: first_folder }) = results.values().next() else {
         return Err(CliError::usage("these folders contain no grades"));
     };
-    for (student, number) in results.values() {
+    for Graded { student, folder } in results.values() {
         let mismatch_error = |difference: String| {
             CliError::usage(format!(
                 "{} (in {}) and {} (in {}) {difference}. Grade them again with the same settings",
                 first.id,
-                folders[*first_folder].path.display(),
+                first_folder.path.display(),
                 student.id,
-                folders[*number].path.display()
+                folder.path.display()
             ))
         };
         if !student.parts.keys().eq(first.parts.keys()) {
@@ -198,12 +243,9 @@ fn read_common_file(
 /// only to machines that started later.
 fn merge_members(folders: &[Store]) -> Result<Vec<Member>, CliError> {
     let mut members: Vec<Member> = Vec::new();
-    for member in folders
-        .iter()
-        .map(|folder| folder.read_json::<Vec<Member>>(PEOPLE_FILE))
-        .collect::<Result<Vec<_>, _>>()?
-    {
-        for member in member.into_iter().flatten() {
+    for folder in folders {
+        let folder_members: Vec<Member> = folder.read_json(PEOPLE_FILE)?.unwrap_or_default();
+        for member in folder_members {
             match members.iter_mut().find(|existing| existing.id == member.id) {
                 Some(existing) if existing.submission.is_none() => *existing = member,
                 Some(_) => {}

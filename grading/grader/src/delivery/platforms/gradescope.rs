@@ -18,6 +18,9 @@ use crate::grades::record::{Status, TestResult, format_points};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
+/// A larger difference between the total and the sum of the tests is not due to rounding.
+const MAX_ROUNDING_ERROR: f64 = 0.001;
+
 /// The contents of the file. Fields without a value are omitted.
 #[derive(Debug, Serialize)]
 pub(crate) struct Results {
@@ -52,8 +55,10 @@ struct Case {
 /// grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
     let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
-    let ungraded = row.total().ungraded;
     let mut lines = Vec::new();
+
+    // Hide the total while points are pending.
+    let ungraded = row.total().ungraded;
     if ungraded > 0.0 {
         lines.push(format!(
             "{} points are still pending because some tests could not be graded; see each test for \
@@ -63,22 +68,29 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
         ));
         tests.push(incomplete_marker(&format!("{} points are pending.", format_points(ungraded))));
     }
+
+    // Add the notes on the submission, and explain deductions, penalties and adjustments.
     let mut notes: Vec<&String> = row.student.parts.values().flat_map(|part| &part.notes).collect();
     notes.sort();
     notes.dedup();
     lines.extend(notes.into_iter().cloned());
     lines.extend(row.student.score_messages(hidden));
     lines.extend(policy_lines(row, hidden));
+
+    // State the total if the tests do not add up to it, and list what makes the difference.
     let total = row.total().points;
     let sum: f64 = tests.iter().filter_map(|test| test.score).sum();
-    let score = (row.student.is_limited() || (total - sum).abs() > 0.001).then_some(total);
-    tests.extend(corrections(row, hidden).into_iter().map(|correction| Case {
-        name: correction.name,
-        score: Some(correction.points),
-        max_score: Some(0.0),
-        visibility: correction.is_hidden.then_some("hidden"),
-        ..Case::default()
-    }));
+    let needs_total = row.student.is_limited() || (total - sum).abs() > MAX_ROUNDING_ERROR;
+    let score = if needs_total { Some(total) } else { None };
+    for correction in corrections(row, hidden) {
+        tests.push(Case {
+            name: correction.name,
+            score: Some(correction.points),
+            max_score: Some(0.0),
+            visibility: if correction.is_hidden { Some("hidden") } else { None },
+            ..Case::default()
+        });
+    }
     Results { score, ..build_results(&lines.join("\n"), seconds, tests) }
 }
 
@@ -114,7 +126,7 @@ fn build_results(output: &str, seconds: Option<u64>, tests: Vec<Case>) -> Result
 }
 
 fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
-    let visibility = hidden.contains(&result.test).then_some("hidden");
+    let visibility = if hidden.contains(&result.test) { Some("hidden") } else { None };
     let reason = result.reason.as_deref().unwrap_or_default();
     let output = result.report.as_deref().unwrap_or(reason);
     let case_with_score = |status| Case {

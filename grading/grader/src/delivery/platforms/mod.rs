@@ -42,8 +42,12 @@ pub fn for_student(row: &Row, published: &[String]) -> Row {
     for (part, result) in &mut row.student.parts {
         if result.conditions.seeds.secret && !published.contains(part) {
             for result in &mut result.results {
-                (result.seed, result.report, result.cause) = (None, None, None);
-                result.reason = result.reason.as_ref().map(|_| UNPUBLISHED_REASON.to_owned());
+                result.seed = None;
+                result.report = None;
+                result.cause = None;
+                if result.reason.is_some() {
+                    result.reason = Some(UNPUBLISHED_REASON.to_owned());
+                }
             }
         }
     }
@@ -70,7 +74,9 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
 /// results of hidden tests.
 fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
     let mut visible_row = row.clone();
-    visible_row.late.retain(|_, _| hidden.is_empty());
+    if !hidden.is_empty() {
+        visible_row.late.clear();
+    }
     visible_row.policy_remarks().iter().map(|remark| single_line(remark)).collect()
 }
 
@@ -84,7 +90,7 @@ struct Correction {
 
 /// Returns the lines that make the tests' scores add up to the total.
 fn corrections(row: &Row, hidden: &BTreeSet<String>) -> Vec<Correction> {
-    let round = |points: f64| (points * 100.0).round() / 100.0;
+    // A part's score differs from the sum of its tests if it is capped, or would be negative.
     let mut corrections = Vec::new();
     for (name, part) in &row.student.parts {
         let total = part.scored(name).points();
@@ -102,6 +108,11 @@ fn corrections(row: &Row, hidden: &BTreeSet<String>) -> Vec<Correction> {
     });
     corrections.retain(|correction| correction.points != 0.0);
     corrections
+}
+
+/// Rounds points to hundredths.
+fn round(points: f64) -> f64 {
+    (points * 100.0).round() / 100.0
 }
 
 pub(super) fn json(value: &impl serde::Serialize) -> Result<String, CliError> {

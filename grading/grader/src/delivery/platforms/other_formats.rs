@@ -1,6 +1,6 @@
 //! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
 
-use super::{MAX_OUTPUT_CHARS, corrections, policy_lines};
+use super::{Correction, MAX_OUTPUT_CHARS, corrections, policy_lines, round};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Points, Status, TestResult, format_points, labs};
@@ -12,13 +12,21 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The placeholder that students see instead of a hidden test's name.
 const HIDDEN_TEST_NAME: &str = "a hidden test";
 
-/// Returns what a student is allowed to see about a test: its name, and why it did not pass.
-fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, String) {
-    if hidden.contains(&result.test) {
-        return (HIDDEN_TEST_NAME.to_owned(), String::new());
+/// What a student is allowed to see about a test.
+struct VisibleTest {
+    name: String,
+    /// Why it did not pass.
+    output: String,
+}
+
+impl VisibleTest {
+    fn new(result: &TestResult, hidden: &BTreeSet<String>) -> VisibleTest {
+        if hidden.contains(&result.test) {
+            return VisibleTest { name: HIDDEN_TEST_NAME.to_owned(), output: String::new() };
+        }
+        let reason = result.report.as_deref().or(result.reason.as_deref()).unwrap_or_default();
+        VisibleTest { name: result.test.clone(), output: truncate(reason, MAX_OUTPUT_CHARS) }
     }
-    let reason = result.report.as_ref().or(result.reason.as_ref()).map_or("", String::as_str);
-    (result.test.clone(), truncate(reason, MAX_OUTPUT_CHARS))
 }
 
 /// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and
@@ -26,25 +34,29 @@ fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, S
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     let Points { points: total, ungraded, max } = row.total();
     if ungraded > 0.0 || max == 0.0 {
-        let first = row.student.results().find(|result| result.status == Status::NotGraded);
-        return prairielearn_ungraded(
-            &first.map(|result| visible_details(result, hidden).1).unwrap_or_default(),
+        let reason = match row.student.results().find(|test| test.status == Status::NotGraded) {
+            Some(result) => VisibleTest::new(result, hidden).output,
+            None => String::new(),
+        };
+        return prairielearn_ungraded(&reason);
+    }
+
+    let mut tests = Vec::new();
+    for result in row.student.results() {
+        let VisibleTest { name, output } = VisibleTest::new(result, hidden);
+        let points = result.score();
+        tests.push(
+            json!({ "name": name, "points": points, "max_points": result.worth, "output": output }),
         );
     }
-    let tests = row.student.results().map(|result| {
-        let (name, output) = visible_details(result, hidden);
-        let points = result.score();
-        json!({ "name": name, "points": points, "max_points": result.worth, "output": output })
-    });
-    let tests = tests.chain(corrections(row, hidden).into_iter().map(|correction| {
-        json!({ "name": correction.name, "points": correction.points, "max_points": 0.0 })
-    }));
+    for Correction { name, points, .. } in corrections(row, hidden) {
+        tests.push(json!({ "name": name, "points": points, "max_points": 0.0 }));
+    }
+
     let score = (total / max).clamp(0.0, 1.0);
-    let mut output =
-        json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
-    if let remarks @ [_, ..] =
-        &[row.student.score_messages(hidden), policy_lines(row, hidden)].concat()[..]
-    {
+    let mut output = json!({ "gradable": true, "score": score, "tests": tests });
+    let remarks = [row.student.score_messages(hidden), policy_lines(row, hidden)].concat();
+    if !remarks.is_empty() {
         output["message"] = json!(remarks.join("\n"));
     }
     output
@@ -61,9 +73,10 @@ pub(crate) fn prairielearn_ungraded(reason: &str) -> Value {
 /// other than names, because Autolab rewrites any word in it that precedes a colon.
 pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
     let scores = scores_by_part(row);
-    let last_line = match scores.is_empty() {
-        true => autolab_ungraded(row.student.parts.keys()),
-        false => format!("{}\n", json!({ "scores": scores })),
+    let last_line = if scores.is_empty() {
+        autolab_ungraded(row.student.parts.keys())
+    } else {
+        format!("{}\n", json!({ "scores": scores }))
     };
     feedback(row, hidden) + &last_line
 }
@@ -79,10 +92,10 @@ pub(crate) fn autolab_ungraded<'a>(parts: impl Iterator<Item = &'a String>) -> S
 pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
     let mut out = String::new();
     for result in row.student.results().filter(|result| result.status != Status::Passed) {
-        let (name, reason) = visible_details(result, hidden);
+        let VisibleTest { name, output } = VisibleTest::new(result, hidden);
         let status_label = if result.status == Status::Failed { "failed" } else { "not graded" };
         out.push_str(&format!("{name}: {status_label}\n"));
-        for line in reason.lines() {
+        for line in output.lines() {
             out.push_str(&format!("  {line}\n"));
         }
     }
@@ -99,26 +112,51 @@ pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
 fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     let mut parts: BTreeMap<&String, Points> =
         row.student.parts.keys().map(|part| (part, row.points(part))).collect();
+
+    // Make the parts add up to each lab's points, and then to the total, whose name is empty.
     for scope in labs([&row.student]).into_iter().chain([""]) {
-        let mut parts_in_scope: Vec<&mut Points> = parts
-            .iter_mut()
-            .rev()
-            .filter(|(part, _)| part.starts_with(scope))
-            .map(|(_, points)| points)
-            .collect();
-        let mut rest =
-            row.points(scope).points - parts_in_scope.iter().map(|part| part.points).sum::<f64>();
-        parts_in_scope.sort_by_key(|part| part.ungraded > 0.0);
-        for part in &mut parts_in_scope {
-            let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
-            (part.points, rest) = (part.points + share, rest - share);
+        let mut parts_in_scope = Vec::new();
+        for (part, points) in parts.iter_mut().rev() {
+            if part.starts_with(scope) {
+                parts_in_scope.push(points);
+            }
         }
-        for part in parts_in_scope.into_iter().take(1) {
-            part.points += rest;
-        }
+        spread_difference(row.points(scope).points, parts_in_scope);
     }
+
     let graded = parts.into_iter().filter(|(_, part)| part.ungraded == 0.0);
-    graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()
+    graded.map(|(name, part)| (name, round(part.points))).collect()
+}
+
+/// Changes the points of these parts, in order, until they add up to `total`.
+fn spread_difference(total: f64, mut parts: Vec<&mut Points>) {
+    let mut rest = total - parts.iter().map(|part| part.points).sum::<f64>();
+
+    // Start with the fully graded parts, because only those are exported. Each takes as much as it
+    // can without leaving the range from zero to its maximum.
+    parts.sort_by_key(|part| part.ungraded > 0.0);
+    for part in &mut parts {
+        let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
+        part.points += share;
+        rest -= share;
+    }
+
+    // The first part takes whatever is left.
+    if let Some(part) = parts.first_mut() {
+        part.points += rest;
+    }
+}
+
+/// Converts points for Classroom 50, which accepts neither fractions nor negative numbers.
+fn to_whole_points(points: f64) -> Result<u64, CliError> {
+    if points.fract() == 0.0 && points >= 0.0 {
+        return Ok(points as u64);
+    }
+    Err(CliError::usage(format!(
+        "Classroom 50 only accepts whole points, but this result has {}. Change the points in \
+         rubric.toml",
+        format_points(points)
+    )))
 }
 
 /// Returns `result.json`, with points as whole numbers. The runner identifies the submission with
@@ -129,17 +167,9 @@ pub(super) fn classroom50(
     env_var: impl Fn(&str) -> Option<String>,
 ) -> Result<Value, CliError> {
     let total = fully_graded_total(row)?;
-    let to_whole_points = |points: f64| {
-        let is_whole = points.fract() == 0.0 && points >= 0.0;
-        is_whole.then_some(points as u64).ok_or_else(|| {
-            CliError::usage(format!(
-                "Classroom 50 only accepts whole points, but this result has {}. Change the points \
-                 in rubric.toml",
-                format_points(points)
-            ))
-        })
-    };
-    // Ceilings, penalties and adjustments can produce fractions that are not in the rubric.
+
+    // Round down. Ceilings, penalties and adjustments can produce fractions that are not in the
+    // rubric.
     let score = total.points.floor().max(0.0);
     if score != total.points {
         note!(
@@ -156,11 +186,12 @@ pub(super) fn classroom50(
         for result in &part.results {
             let earned = result.score().max(0.0);
             let share = earned.min(left_in_part).min(left_in_total);
-            (left_in_part, left_in_total) = (left_in_part - share, left_in_total - share);
+            left_in_part -= share;
+            left_in_total -= share;
             let note =
                 if share < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
             tests.push(json!({
-                "test-name": visible_details(result, hidden).0 + note,
+                "test-name": VisibleTest::new(result, hidden).name + note,
                 "passed": result.status == Status::Passed,
                 "max-score": to_whole_points(result.worth)?,
                 "score": to_whole_points(share)?,
