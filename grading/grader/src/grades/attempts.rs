@@ -62,10 +62,17 @@ impl Store {
     }
 }
 
+/// An attempt from before the newest one, with its results in one part.
+#[derive(Clone, Copy)]
+struct EarlierAttempt<'a> {
+    submitted: &'a SubmissionTime,
+    result: &'a PartResult,
+}
+
 /// One way to grade a part.
 struct Candidate<'a> {
     /// `None` for the newest attempt.
-    earlier: Option<(&'a SubmissionTime, &'a PartResult)>,
+    earlier: Option<EarlierAttempt<'a>>,
     days_late: u64,
     points: Points,
 }
@@ -106,13 +113,13 @@ fn candidates<'a>(
             continue;
         }
 
-        // A ceiling depends on the other parts.
+        // Score the attempt together with the other parts, because its ceiling depends on them.
         let mut candidate_student = student.clone();
         candidate_student.parts.insert(part.to_owned(), result.clone());
         candidate_student.set_ceilings(rubric.data_loss);
         let days_late = days_late(&rubric.time_zone(), *due, submitted.time);
         candidates.push(Candidate {
-            earlier: Some((submitted, result)),
+            earlier: Some(EarlierAttempt { submitted, result }),
             days_late,
             points: candidate_student.points(part),
         });
@@ -133,7 +140,7 @@ fn scored_candidates<'a>(
 
     let mut candidates = candidates(part, member, student, own_attempts, rubric);
     for candidate in &mut candidates {
-        let time = candidate.earlier.map(|(submitted, _)| submitted.time);
+        let time = candidate.earlier.map(|earlier| earlier.submitted.time);
         if !is_accepted(member, part, time, rubric) {
             candidate.days_late = 0;
             candidate.points = Points::default();
@@ -159,7 +166,8 @@ impl Plan {
         self.values.iter().sum()
     }
 
-    /// If the totals are equal, earlier labs keep their points.
+    /// Compares two plans by their totals. If those are equal, the plan with more points in the
+    /// first lab in which they differ is better.
     fn is_better_than(&self, other: &Plan) -> bool {
         if (self.total() - other.total()).abs() > EPSILON {
             return self.total() > other.total();
@@ -200,7 +208,8 @@ impl Plan {
 
 /// Returns the plan with the highest total for a budget of late days.
 fn best_plan(labs: &[Lab<'_>], budget: u64, rubric: &Rubric) -> Plan {
-    // The best plan for each number of late days that are left.
+    // Add one lab at a time, trying each delay that one of its candidates has. Only the best plan
+    // for each number of remaining late days is carried forward.
     let mut plans = BTreeMap::from([(budget, Plan::default())]);
     for lab in labs {
         let candidates = lab.iter().flat_map(|(_, candidates)| candidates);
@@ -232,6 +241,8 @@ pub(super) fn choose(
     rubric: &Rubric,
 ) {
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
+
+    // List the candidates for each part, grouped by deadline.
     let mut labs = Vec::new();
     for group in group_by_deadline(parts.iter(), member, rubric) {
         let mut lab = Lab::new();
@@ -241,9 +252,10 @@ pub(super) fn choose(
         labs.push(lab);
     }
 
+    // Apply the best combination of them.
     let chosen = best_plan(&labs, member.budget(rubric).unwrap_or(0), rubric).chosen;
     for (part, candidates) in labs.iter().flatten() {
-        if let Some((submitted, result)) = candidates[chosen[*part]].earlier {
+        if let Some(EarlierAttempt { submitted, result }) = candidates[chosen[*part]].earlier {
             let is_earlier_attempt = student.parts[*part].files != result.files;
             let timing = Timing {
                 submitted: Some(submitted.clone()),

@@ -118,18 +118,20 @@ impl Decisions {
         for (name, part) in &mut student.parts {
             let PartResult { files, notes, results, .. } = part;
             let Some(decision) = self.latest_for(&student.id, name, files, notes) else { continue };
-            let ungraded = results.iter_mut().filter(|result| result.status == Status::NotGraded);
-            for result in ungraded.filter(|_| decision.verdict == Verdict::Zero) {
-                let previous_reason = result.reason.take().unwrap_or_default();
+            if decision.verdict != Verdict::Zero {
+                continue;
+            }
+
+            for result in results.iter_mut().filter(|result| result.status == Status::NotGraded) {
+                // If staff gave no reason, show the reason why the test was held.
+                let reason = if decision.reason.is_empty() {
+                    result.reason.as_deref().unwrap_or_default()
+                } else {
+                    &decision.reason
+                };
+                result.reason =
+                    Some(format!("An instructor reviewed this and awarded no points: {reason}"));
                 result.status = Status::Failed;
-                result.reason = Some(match decision.reason.as_str() {
-                    "" => format!(
-                        "An instructor reviewed this and awarded no points: {previous_reason}"
-                    ),
-                    reason => {
-                        format!("An instructor reviewed this and awarded no points: {reason}")
-                    }
-                });
             }
         }
     }

@@ -83,6 +83,7 @@ impl Results {
         Ok(Results { newest, attempts })
     }
 
+    /// Takes the points from every version that matches a released solution.
     fn withhold_matches(&mut self, releases: &Releases, choices: &Choices) {
         let earlier = self.attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
         for version in self.newest.values_mut().chain(earlier) {
@@ -90,7 +91,7 @@ impl Results {
         }
     }
 
-    /// Returns a student's grade by the usual rules.
+    /// Returns a student's grade from these results alone, without the ledger's earlier work.
     fn row(
         &self,
         mut member: Member,
@@ -98,6 +99,7 @@ impl Results {
         choices: &Choices,
         rubric: &Rubric,
     ) -> Row {
+        // Start with the student's submission, and add the parts that were graded from others.
         let newest = member.submission.as_ref().and_then(|id| self.newest.get(id));
         let mut student = newest.cloned().unwrap_or_default();
         for (part, id) in &member.earlier {
@@ -107,12 +109,14 @@ impl Results {
             student.id.clone_from(&member.id);
         }
 
+        // Drop the parts from which the student is excused.
         let Member { standing, late, timing, flags, .. } = &mut member;
         student.parts.retain(|part, _| !standing.is_excused(part));
         late.retain(|part, _| !standing.is_excused(part));
         timing.retain(|part, _| !standing.is_excused(part));
         flags.retain(|part, _| !standing.is_excused(part));
 
+        // Decide which version counts for each part.
         choices.apply(&mut member, &student);
         attempts::choose(&mut member, &mut student, &self.attempts, rubric);
         Row::new(member, student, adjustments, rubric)
@@ -125,6 +129,7 @@ impl Gradebook {
     /// # Errors
     /// Returns an error if one of its files cannot be read.
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
+        // Read the rules, the results and staff's decisions.
         let mut rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
         rubric.hidden = &rubric.hidden - &crate::runner::hidden::published(store)?;
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
@@ -140,24 +145,27 @@ impl Gradebook {
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
 
+        // Copies of released solutions earn nothing. `unchecked` still has their points, so that
+        // staff can be told what accepting a copy would change.
         let ledger = Ledger::load(store)?;
         let releases = Releases::load(store)?;
         let mut results = unchecked.clone();
         results.withhold_matches(&releases, &choices);
 
+        // Calculate each student's grade. Earlier work counts wherever it earns more.
         let mut rows = Vec::new();
         for (position, member) in members.iter().enumerate() {
-            let mut own = adjustments.entries.clone();
-            own.retain(|adjustment| {
+            let mut own_adjustments = adjustments.entries.clone();
+            own_adjustments.retain(|adjustment| {
                 is_part(&parts, &adjustment.part) && adjustment.is_for(member, position, &index)
             });
 
-            let mut row = results.row(member.clone(), own.clone(), &choices, &rubric);
+            let mut row = results.row(member.clone(), own_adjustments.clone(), &choices, &rubric);
             row.entries = ledger.entries(member, &members);
             let mut row = keep::apply(row, &state, &decisions, &releases);
             if releases.has_matches() {
-                releases
-                    .add_flags(&mut row, &unchecked.row(member.clone(), own, &choices, &rubric));
+                let with_copies = unchecked.row(member.clone(), own_adjustments, &choices, &rubric);
+                releases.add_flags(&mut row, &with_copies);
             }
             row.after_release = releases.later_parts(&row);
             rows.push(row);
@@ -167,6 +175,7 @@ impl Gradebook {
         unmatched_adjustments
             .retain(|adjustment| !rows.iter().any(|row| row.adjustments.contains(adjustment)));
 
+        // Leave out the students who have left the course, and those whom other machines grade.
         rows.retain(|row| !row.member.standing.has_left);
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.

@@ -2,6 +2,9 @@
 //! or another part that needs late days, would lower a grade, and asks staff to decide.
 //!
 //! Invariant: no part has fewer points than the recorded work earns under today's rules.
+//!
+//! The *recorded* work is what the ledger has for a part. The *usual rules* ignore the ledger, and
+//! select from the latest download. A part is *kept* if its recorded work counts instead.
 
 use crate::grades::decisions::Decisions;
 use crate::grades::member::Timing;
@@ -21,7 +24,14 @@ pub(super) const NEW_SEEDS_REASON: &str =
 /// A student's grade by the usual rules, and the recorded work that can replace its parts.
 struct Alternatives<'a> {
     current: &'a Row,
-    recorded: BTreeMap<&'a String, (PartResult, Kept)>,
+    recorded: BTreeMap<&'a String, RecordedPart>,
+}
+
+/// The recorded work for one part.
+struct RecordedPart {
+    result: PartResult,
+    /// What the row says about the part if this work counts.
+    kept: Kept,
 }
 
 /// Returns the row with the recorded work in place of anything that would lower a part's points.
@@ -32,17 +42,21 @@ pub(super) fn apply(
     releases: &Releases,
 ) -> Row {
     let alternatives = Alternatives::new(&current, state, decisions);
+
+    // Keeping every part gives the lowest acceptable points. Usually the current grade has those.
     let mut kept: BTreeSet<&String> = alternatives.recorded.keys().copied().collect();
     let floor = alternatives.keeping(&kept);
     if alternatives.lowered_parts(&current, &floor).is_empty() {
         return current;
     }
 
-    // Parts affect each other through late days and caps, so each is tried with the others.
+    // Give up kept parts one at a time, as long as no part loses points. They cannot be decided
+    // independently, because they affect each other through late days and caps.
     while let Some(part) = alternatives.unneeded_part(&kept, &floor) {
         kept.remove(part);
     }
 
+    // Ask staff about the parts that remain.
     let mut row = alternatives.keeping(&kept);
     for part in &kept {
         let without = alternatives.keeping_all_but(&kept, part);
@@ -62,15 +76,19 @@ impl<'a> Alternatives<'a> {
                 continue;
             }
 
+            // If the files are unchanged, the newest results are those of the recorded work.
             let seeds = state.conditions(part).unwrap_or(&newest.conditions).seeds;
             if newest.files == entry.result.files && !released::is_withheld(newest) {
-                recorded.insert(part, (newest.clone(), Kept { seeds, is_stale: false }));
+                let kept = Kept { seeds, is_stale: false };
+                recorded.insert(part, RecordedPart { result: newest.clone(), kept });
                 continue;
             }
+
+            // Otherwise use the ledger's results, which may need to be graded again.
             let result = recorded_result(part, entry, seeds, decisions);
             let is_stale =
                 result.has_ungraded_tests() || !result.conditions.is_equivalent(&newest.conditions);
-            recorded.insert(part, (result, Kept { seeds, is_stale }));
+            recorded.insert(part, RecordedPart { result, kept: Kept { seeds, is_stale } });
         }
         Alternatives { current, recorded }
     }
@@ -79,7 +97,7 @@ impl<'a> Alternatives<'a> {
     fn keeping(&self, parts: &BTreeSet<&String>) -> Row {
         let mut row = self.current.clone();
         for part in parts {
-            let (result, kept) = &self.recorded[part];
+            let RecordedPart { result, kept } = &self.recorded[part];
             let entry = &self.current.entries[*part];
             row.student.parts.insert((*part).clone(), result.clone());
             row.kept.insert((*part).clone(), *kept);
@@ -123,8 +141,10 @@ impl<'a> Alternatives<'a> {
     ) -> Option<Flag> {
         let entry = &self.current.entries[part];
         let newest = &self.current.student.parts[part];
-        let held = newest.results.iter().find(|test| test.status == Status::NotGraded);
-        if let Some(test) = held
+
+        // New work with ungraded tests must be reviewed before the two can be compared.
+        let ungraded = newest.results.iter().find(|test| test.status == Status::NotGraded);
+        if let Some(test) = ungraded
             && newest.files != entry.result.files
         {
             let reason = test.reason.as_deref().unwrap_or_default();
@@ -135,6 +155,7 @@ impl<'a> Alternatives<'a> {
             return None;
         }
 
+        // Explain what has changed, and what accepting the change would cost.
         let mut losses = Vec::new();
         for name in self.lowered_parts(without, row) {
             let [old, new] = [row, without].map(|row| row.points(name).format_short());
@@ -183,23 +204,35 @@ fn restore_time(row: &mut Row, part: &str, entry: &Entry) {
         member.own_late_days = entry.own_late_days;
     }
 
+    // If the course's deadline or grace period has changed, today's applies.
     let has_same_rules =
         entry.deadline == member.course_deadline(part, rubric) && entry.grace == rubric.grace;
-    let late = entry.is_late.then_some(entry.delay);
-    match (entry.timing.clone(), member.timing.get(part).cloned()) {
-        (Some(old), Some(new)) => {
-            let due = if has_same_rules { old.due.max(new.due) } else { new.due };
-            member.set_timing(part, Timing { deadline: new.deadline, due, ..old });
-        }
-        _ if !has_same_rules => {}
-        (Some(old), None) => member.set_timing(part, old),
-        (None, None) if member.late.get(part) == late.as_ref() => {}
-        (None, _) => {
-            member.forget_timing(part);
-            if let Some(delay) = late {
-                member.late.insert(part.to_owned(), delay);
-                member.due.extend(entry.deadline.map(|deadline| (part.to_owned(), deadline)));
-            }
+    if let Some(recorded) = entry.timing.clone()
+        && let Some(current) = member.timing.get(part)
+    {
+        let due = if has_same_rules { recorded.due.max(current.due) } else { current.due };
+        let timing = Timing { deadline: current.deadline, due, ..recorded };
+        member.set_timing(part, timing);
+        return;
+    }
+    if !has_same_rules {
+        return;
+    }
+    if let Some(recorded) = entry.timing.clone() {
+        member.set_timing(part, recorded);
+        return;
+    }
+
+    // The entry has no timing, so all that can be restored is whether it was late.
+    let recorded_delay = if entry.is_late { Some(&entry.delay) } else { None };
+    if !member.timing.contains_key(part) && member.late.get(part) == recorded_delay {
+        return;
+    }
+    member.forget_timing(part);
+    if entry.is_late {
+        member.late.insert(part.to_owned(), entry.delay);
+        if let Some(deadline) = entry.deadline {
+            member.due.insert(part.to_owned(), deadline);
         }
     }
 }

@@ -50,29 +50,34 @@ impl Ledger {
 
     /// Records the work that counts in these grades.
     pub(crate) fn record(store: &Store, rows: &[Row]) -> Result<(), CliError> {
-        let old = Ledger::load(store)?;
+        let stored = Ledger::load(store)?;
         let unfinished = RunState::load(store)?.unfinished;
-        let mut new = old.clone();
+        let mut ledger = stored.clone();
 
         for row in rows.iter().filter(|row| !row.student.parts.is_empty()) {
+            // Replace the entries of the parts whose results are final.
             let mut entries = row.entries.clone();
             let versions = stored_versions(store, &row.member)?;
             for (part, result) in &row.student.parts {
-                let is_open = result.has_ungraded_tests() || released::is_withheld(result);
-                if !is_open && !unfinished.contains(part) {
-                    entries.extend(new_entry(row, part, &versions).map(|new| (part.clone(), new)));
+                let needs_review = result.has_ungraded_tests() || released::is_withheld(result);
+                if needs_review || unfinished.contains(part) {
+                    continue;
+                }
+                if let Some(entry) = new_entry(row, part, &versions) {
+                    entries.insert(part.clone(), entry);
                 }
             }
 
-            // Until all parts are graded, it is unknown which of them need late days.
+            // Record the late days once all parts are graded, because they share the days.
             if !row.student.parts.values().any(is_pending) {
                 for (part, entry) in &mut entries {
                     entry.used_late_days = row.used_late_days(part);
                 }
             }
-            new.0.insert(row.member.id.clone(), entries);
+            ledger.0.insert(row.member.id.clone(), entries);
         }
-        if new == old { Ok(()) } else { new.save(store) }
+
+        if ledger == stored { Ok(()) } else { ledger.save(store) }
     }
 
     /// Records that staff want a student to keep the points for a part.
@@ -141,18 +146,21 @@ fn stored_versions(store: &Store, member: &Member) -> Result<Vec<Student>, CliEr
     Ok(versions)
 }
 
+/// Returns the entry for the work that counts for a part; `None` if its results are not stored.
 fn new_entry(row: &Row, part: &str, versions: &[Student]) -> Option<Entry> {
     let member = &row.member;
     let submission = member.submission_for(part)?;
     let counted = &row.student.parts[part];
     let previous = row.entries.get(part);
 
+    // Find the results as they were stored. Those in the row have the rubric applied.
     let own_versions = versions.iter().filter(|version| version.id == *submission);
     let result = own_versions
         .filter_map(|version| version.parts.get(part))
         .chain(previous.map(|entry| &entry.result))
         .find(|result| result.files == counted.files && result.conditions == counted.conditions)?;
 
+    // Carry the previous entry's times over for as long as the work is the same.
     let now = Timestamp::now();
     let same_version = previous.filter(|entry| entry.result.files == result.files);
     let same_results = previous.filter(|entry| entry.is_like(result));

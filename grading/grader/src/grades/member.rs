@@ -243,7 +243,8 @@ fn flags_for(
 ) -> Vec<Flag> {
     let has_commit_time =
         submission.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit);
-    let due = timing.map(|timing| timing.due).filter(|_| has_commit_time);
+    // A doubt about a commit's date matters only if that date decides how late the part is.
+    let due = if has_commit_time { timing.map(|timing| timing.due) } else { None };
     let days = |time: Option<Timestamp>| match (due, time) {
         (Some(due), Some(time)) => days_late(&rubric.time_zone(), due, time),
         _ => 0,
@@ -301,15 +302,19 @@ pub(super) fn update(
     let previous_members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     let mut members = Vec::new();
     for MatchedStudent { person, submission: id } in with_unlisted(matches, submissions) {
-        let namesakes = previous_members.iter().filter(|member| member.id == person.id);
-        let previous = namesakes.min_by_key(|member| member.submission != id);
+        // Find the student's previous record. If several have this ID, prefer the one with the
+        // same submission.
+        let namesakes = || previous_members.iter().filter(|member| member.id == person.id);
+        let previous = namesakes().find(|member| member.submission == id).or(namesakes().next());
         let earlier = match (previous, &id) {
-            (Some(previous), Some(now)) => {
-                earlier_submissions(store, previous, &person, now, parts, matches)?
+            (Some(previous), Some(current_id)) => {
+                earlier_submissions(store, previous, &person, current_id, parts, matches)?
             }
             (Some(previous), None) => previous.earlier.clone(),
             (None, _) => BTreeMap::new(),
         };
+
+        // Start from the recorded times and flags, which stay valid for the other parts.
         let recorded = match previous {
             Some(previous) if previous.submission.is_some() => Some(previous),
             // Until now, the submission may have counted for nobody in the class list.
@@ -335,6 +340,8 @@ pub(super) fn update(
             own_late_days: person.late_days,
             standing: person.standing.clone(),
         };
+
+        // Update them for the parts of this run.
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
         for part in parts {
             match submission {

@@ -23,7 +23,8 @@ impl Row {
         let mut groups: BTreeMap<&str, (&Flag, Vec<&str>)> = BTreeMap::new();
         for (part, flags) in &self.member.flags {
             for flag in flags {
-                groups.entry(&flag.message).or_insert((flag, Vec::new())).1.push(part);
+                let (_, parts) = groups.entry(&flag.message).or_insert((flag, Vec::new()));
+                parts.push(part);
             }
         }
         groups.into_values().collect()
@@ -54,6 +55,7 @@ impl Gradebook {
         questions
     }
 
+    /// Returns a question for each of a student's flags.
     pub(super) fn flag_questions(&self, row: &Row) -> Vec<Question> {
         let id = quote(&row.member.id);
         let mut questions = Vec::new();
@@ -76,6 +78,7 @@ impl Gradebook {
         questions
     }
 
+    /// Completes the commands with `cargo grade` and, unless it is the default, the grades folder.
     fn question(&self, message: String, commands: &[String]) -> Question {
         let is_default = ["", "grades"].map(Path::new).contains(&self.folder.as_path());
         let folder = quote(&self.folder.to_string_lossy());

@@ -154,15 +154,20 @@ impl RunState {
                     choices.version(id, part).map_or(&expected.files, |version| &version.files);
                 let student = students.entry(id.clone()).or_default();
                 student.id.clone_from(id);
-                let old = student.parts.get(part);
-                if old.is_some_and(|old| {
-                    old.files == *files && old.conditions.seeds == expected.seeds
-                }) {
+                let stored = student.parts.get(part);
+                if let Some(stored) = stored
+                    && stored.files == *files
+                    && stored.conditions.seeds == expected.seeds
+                {
                     continue;
                 }
+
                 let pending = PartResult {
                     conditions: planned.conditions.clone(),
-                    files: old.map_or_else(|| hash(&Files::new()), |old| old.files.clone()),
+                    files: match stored {
+                        Some(stored) => stored.files.clone(),
+                        None => hash(&Files::new()),
+                    },
                     notes: Vec::new(),
                     results: planned.pending_results.clone(),
                     ceiling: None,

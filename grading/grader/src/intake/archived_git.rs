@@ -14,17 +14,21 @@ use tempfile::TempDir;
 /// The most that is copied. A repository that is larger has no history here.
 const MAX_BYTES: u64 = 256 * 1024 * 1024;
 
+/// A copy of a repository, which grows while its archive is read.
 #[derive(Default)]
 pub(super) struct ArchivedGit {
     /// The path up to and including `.git`.
     root: Vec<String>,
     refs: Refs,
+    /// The folder with the copied objects. It is created for the first one.
     folder: Option<TempDir>,
+    /// The total size of the copied objects.
     bytes: u64,
     /// The first error, which makes the copy incomplete.
     error: Option<io::Error>,
 }
 
+/// Returns whether a path in a git directory is a loose object, a pack or a pack's index.
 fn is_object(path: &[String]) -> bool {
     let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let [objects, folder, name] = path else { return false };
@@ -35,7 +39,8 @@ fn is_object(path: &[String]) -> bool {
 }
 
 impl ArchivedGit {
-    /// Whether this file is needed.
+    /// Returns whether this file is needed. The first needed file selects the `.git` folder, and
+    /// files in any other are ignored from then on.
     pub(super) fn needs_file(&mut self, path: &[String]) -> bool {
         let Some(index) = path.iter().position(|name| name == ".git") else { return false };
         let (root, git_path) = path.split_at(index + 1);
@@ -48,7 +53,7 @@ impl ArchivedGit {
 
     /// Copies a file that is [needed](Self::needs_file).
     pub(super) fn copy(&mut self, path: &str, reader: &mut dyn Read) {
-        let path = names::split_path(path).0.split_off(self.root.len());
+        let path = names::split_path(path).components.split_off(self.root.len());
         let result = if is_object(&path) {
             self.copy_object(&path, reader)
         } else {
@@ -75,7 +80,10 @@ impl ArchivedGit {
         if let Some(error) = self.error {
             return Err(RepositoryError::io("copy its history", &error));
         }
-        let Some(folder) = self.folder.filter(|_| self.bytes <= MAX_BYTES) else { return Ok(None) };
+        if self.bytes > MAX_BYTES {
+            return Ok(None);
+        }
+        let Some(folder) = self.folder else { return Ok(None) };
         Ok(Some((Repository::new(folder.path(), self.refs)?, folder)))
     }
 }

@@ -13,6 +13,10 @@ pub(super) enum ArchiveFormat {
     Unsupported(&'static str),
 }
 
+/// The first bytes of a zip archive: an ordinary, an empty and a spanned one.
+const ZIP_MAGIC: [&[u8]; 3] = [b"PK\x03\x04", b"PK\x05\x06", b"PK\x07\x08"];
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+
 /// The magic bytes of unsupported archive formats.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 6] = [
     (b"Rar!\x1a\x07", "a RAR archive"),
@@ -41,18 +45,15 @@ pub(super) fn is_document(name: &str) -> bool {
 
 /// Detects the format from a file's first bytes; `None` if it is not an archive.
 pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
-    let find_unsupported = || UNSUPPORTED_FORMATS.iter().find(|(mark, _)| prefix.starts_with(mark));
-    if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"]
-        .iter()
-        .any(|mark| prefix.starts_with(mark))
-    {
+    if ZIP_MAGIC.iter().any(|magic| prefix.starts_with(magic)) {
         Some(ArchiveFormat::Zip)
-    } else if prefix.starts_with(b"\x1f\x8b") {
+    } else if prefix.starts_with(GZIP_MAGIC) {
         Some(ArchiveFormat::Gzip)
     } else if is_tar(prefix) {
         Some(ArchiveFormat::Tar)
     } else {
-        find_unsupported().map(|(_, name)| ArchiveFormat::Unsupported(name))
+        let (_, name) = UNSUPPORTED_FORMATS.iter().find(|(magic, _)| prefix.starts_with(magic))?;
+        Some(ArchiveFormat::Unsupported(name))
     }
 }
 
@@ -61,15 +62,20 @@ pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
 fn is_tar(prefix: &[u8]) -> bool {
     const CHECKSUM_RANGE: std::ops::Range<usize> = 148..156;
     let Some(header) = prefix.get(..HEADER_BYTES) else { return false };
-    let checksum = header[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
-    let checksum = checksum.fold(0, |sum, digit| sum * 8 + u64::from(digit - b'0'));
+
+    // The stored checksum is an octal number, padded with spaces or zero bytes.
+    let digits = header[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
+    let checksum = digits.fold(0, |number, digit| number * 8 + u64::from(digit - b'0'));
+
+    // It must be the sum of the header's bytes, with spaces in place of the checksum itself.
     let other_bytes_sum = header[..CHECKSUM_RANGE.start]
         .iter()
         .chain(&header[CHECKSUM_RANGE.end..])
         .map(|byte| u64::from(*byte))
         .sum::<u64>();
-    // An empty archive consists of zeros.
-    checksum == other_bytes_sum + 8 * u64::from(b' ') || (checksum == 0 && other_bytes_sum == 0)
+    let spaces_sum = CHECKSUM_RANGE.len() as u64 * u64::from(b' ');
+    let is_empty_archive = checksum == 0 && other_bytes_sum == 0;
+    checksum == other_bytes_sum + spaces_sum || is_empty_archive
 }
 
 /// Returns the length of an archive's file name extension; `None` for other names.

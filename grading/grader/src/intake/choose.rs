@@ -5,7 +5,7 @@
 //! same file. The files under a common folder form a tree. If a file occurs several times, the copy
 //! in the most complete tree is used, because the others are usually backups.
 
-use super::collect::{Anomaly, Candidate, Collector};
+use super::collect::{Anomaly, AnomalyCount, Candidate, Collector};
 use super::{ExtractedFiles, Flag, lfs, names};
 use labs::files::Files;
 use labs::graded::source_text;
@@ -56,7 +56,9 @@ impl Match<'_> {
 
 /// Selects the student files from everything that was found, and adds notes about the rest.
 pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
-    let student_files = &if collector.find_python_core() {
+    // A core in Python or of the student's own design changes which files are expected.
+    let has_python_core = collector.find_python_core();
+    let student_files = &if has_python_core {
         student_files.for_python_style()
     } else if collector.has_own_core() {
         student_files.for_open_style()
@@ -65,12 +67,14 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
     };
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
 
+    // Match the candidates to workspace files, and rank the trees that they form.
     let all_matches =
         collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));
     let matches =
         without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
     let trees = ranked_roots(&matches);
 
+    // Take each file from the best tree that has it.
     let mut chosen = Vec::new();
     let mut read_errors = collector.read_errors;
     for file in student_files.files() {
@@ -95,12 +99,13 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
         }
     }
 
+    // Report what was not used, or not found where it belongs.
     extracted.notes.extend(misplaced_notes(&chosen, &matches));
     for note in duplicate_notes(&chosen, &matches) {
         extracted.flag(note);
     }
-    for (anomaly, (count, first)) in &collector.anomalies {
-        extracted.notes.push(anomaly_note(*anomaly, *count, first));
+    for (anomaly, AnomalyCount { count, first_path }) in &collector.anomalies {
+        extracted.notes.push(anomaly_note(*anomaly, *count, first_path));
     }
 
     extracted.ignored = sibling_files(&chosen, &collector.other_files);
@@ -109,7 +114,7 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
         extracted.sources = sources_below(root, sources, &collector.candidates);
     }
     if extracted.review_reason.is_none() {
-        // What could not be read may have been a newer version.
+        // Flag a read error even if no file is missing. The unread one may be a newer version.
         extracted.flags.extend(read_errors.first().cloned().map(Flag::version));
     }
     extracted.notes.extend(read_errors);
@@ -229,14 +234,16 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
     {
         matches.retain(|found| project_of_file(found.file).is_none_or(|name| name == folder));
     }
-    let best = matches.iter().map(|candidate| candidate.matched_components).fold(1, usize::max);
-    matches.retain(|candidate| candidate.matched_components == best);
+
+    // Keep the longest matches. At least the file name must match.
+    let longest = matches.iter().map(|found| found.matched_components).fold(1, usize::max);
+    matches.retain(|found| found.matched_components == longest);
     if matches.len() < 2 {
         return matches;
     }
 
-    // The region markers in student files name the lab.
-    let text = source_text::decode(&candidate.bytes).0;
+    // Break a tie with the file's region markers, which name its part.
+    let (text, _) = source_text::decode(&candidate.bytes);
     let marked_files: Vec<&str> = student_files
         .all()
         .filter(|part| text.contains(&format!("// region {}:", part.lab)))
@@ -265,15 +272,15 @@ fn without_ambiguous<'a>(matches: &[Match<'a>], notes: &mut Vec<String>) -> Vec<
 
 /// Removes kit files that happen to have the same name as a student file.
 fn without_kit_files(mut matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
-    let has_folders = matches.iter().any(|candidate| candidate.matched_components > 1);
-    let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
-    matches.retain(|candidate| {
-        // In a workspace every package has a `src` folder, so that name does not distinguish
-        // packages.
-        let folders = if is_workspace { &candidate.candidate.path } else { candidate.root() };
+    let has_folders = matches.iter().any(|found| found.matched_components > 1);
+    let is_workspace = matches.iter().any(|found| found.is_full_match);
+    matches.retain(|found| {
+        // In a workspace, check the whole path and not only the unmatched part. Every package has
+        // a `src` folder, so a match of that name means nothing.
+        let folders = if is_workspace { &found.candidate.path } else { found.root() };
         let is_in_kit =
             folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        candidate.is_full_match || !has_folders || !is_in_kit
+        found.is_full_match || !has_folders || !is_in_kit
     });
     matches
 }
@@ -281,23 +288,34 @@ fn without_kit_files(mut matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by
 /// depth.
 fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
-    let mut trees: BTreeMap<&[String], (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
-    let mut last_piece_by_root: BTreeMap<&[String], usize> = BTreeMap::new();
-    for candidate in matches {
-        let (full_matches, files) = trees.entry(candidate.root()).or_default();
-        files.insert(candidate.file);
-        let last_piece = last_piece_by_root.entry(candidate.root()).or_default();
-        *last_piece = candidate.candidate.piece_index.max(*last_piece);
-        if candidate.is_full_match {
-            full_matches.insert(candidate.file);
+    let mut trees: BTreeMap<&[String], Tree<'_>> = BTreeMap::new();
+    for found in matches {
+        let tree = trees.entry(found.root()).or_default();
+        tree.last_piece = tree.last_piece.max(found.candidate.piece_index);
+        tree.files.insert(found.file);
+        if found.is_full_match {
+            tree.full_matches.insert(found.file);
         }
     }
-    let mut roots: Vec<_> = trees.into_iter().collect();
-    roots.sort_by_key(|(root, (full_matches, files))| {
-        let length: usize = root.iter().map(String::len).sum();
-        (Reverse((last_piece_by_root[root], full_matches.len(), files.len())), root.len(), length)
+
+    let mut roots: Vec<&[String]> = trees.keys().copied().collect();
+    roots.sort_by_key(|root| {
+        let Tree { last_piece, full_matches, files } = &trees[root];
+        let name_length: usize = root.iter().map(String::len).sum();
+        (Reverse((*last_piece, full_matches.len(), files.len())), root.len(), name_length)
     });
-    roots.into_iter().map(|(root, _)| root).collect()
+    roots
+}
+
+/// The student files under one folder of a submission.
+#[derive(Default)]
+struct Tree<'a> {
+    /// The index of the last piece of the submission that contributes to it.
+    last_piece: usize,
+    /// The workspace files that it has under their full paths.
+    full_matches: BTreeSet<&'a str>,
+    /// All workspace files that it has.
+    files: BTreeSet<&'a str>,
 }
 
 /// Returns notes about files with several versions. Files that occur in the same trees share one

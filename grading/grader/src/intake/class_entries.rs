@@ -2,7 +2,7 @@
 
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::folder::{Folder, Kind};
-use super::input::Input;
+use super::input::{Input, Origin};
 use super::{Location, Piece, names, platforms, tar_archive, zip_archive};
 use anyhow::{Context, anyhow, bail};
 use flate2::read::MultiGzDecoder;
@@ -28,6 +28,8 @@ const SUBMISSION_MARKERS: [&str; 9] = [
 ];
 /// The folder that holds an exam's vendored crates, next to the students' folders.
 pub(crate) const CRATES_DIR: &str = "crates";
+/// Files and folders in a class's archive that never contain students' work.
+const SKIPPED_NAMES: [&str; 3] = ["__MACOSX", "target", ".DS_Store"];
 /// Course files that may be stored next to the submissions.
 const COURSE_FILES: [&str; 10] = [
     "class.csv",
@@ -74,7 +76,7 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
 ///
 /// An archive that may come from a student is as untrusted as any submission. Only zip archives are
 /// opened in this case, because platforms export no other format.
-pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Option<Vec<Entry>>> {
+pub(super) fn in_archive(path: &Path, origin: Origin) -> anyhow::Result<Option<Vec<Entry>>> {
     let display_path = path.display();
     let io_error = |error: &dyn std::fmt::Display| anyhow!("cannot read {display_path}: {error}");
     let input = std::fs::File::open(path).and_then(Input::new).map_err(|error| io_error(&error))?;
@@ -89,7 +91,7 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
             );
         }
         Some(ArchiveFormat::Zip) => {
-            let archive = Arc::new(input.unzip(!is_untrusted).map_err(|error| io_error(&error))?);
+            let archive = Arc::new(input.unzip(origin).map_err(|error| io_error(&error))?);
             let mut pieces = Vec::new();
             for index in 0..archive.len() {
                 let name =
@@ -98,7 +100,7 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
             }
             pieces
         }
-        Some(_) if is_untrusted => return Ok(None),
+        Some(_) if origin == Origin::Student => return Ok(None),
         Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|error| io_error(&error))?,
         Some(ArchiveFormat::Gzip) => {
             let mut decoder = MultiGzDecoder::new(BufReader::new(input));
@@ -129,27 +131,20 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
 fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
-        let (components, _) = names::split_path(&piece.name);
-        let is_skipped =
-            |part: &String| ["__MACOSX", "target", ".DS_Store"].contains(&part.as_str());
-        // A history further down is a student's.
-        let is_history = components.first().is_some_and(|top| top == ".git");
-        if piece.name.ends_with(['/', '\\']) || is_history || components.iter().any(is_skipped) {
+        let components = names::split_path(&piece.name).components;
+        let Some((top, rest)) = components.split_first() else { continue };
+
+        // Skip folder entries, clutter and the class's own history. A `.git` folder further down
+        // is a student's.
+        let is_clutter = components.iter().any(|part| SKIPPED_NAMES.contains(&part.as_str()));
+        if piece.name.ends_with(['/', '\\']) || top == ".git" || is_clutter {
             continue;
         }
-        match &components[..] {
-            [] => {}
-            [file] => entries
-                .entry((file.clone(), false))
-                .or_default()
-                .push(Piece { name: file.clone(), ..piece }),
-            [top, rest @ ..] => {
-                entries
-                    .entry((top.clone(), true))
-                    .or_default()
-                    .push(Piece { name: rest.join("/"), ..piece });
-            }
-        }
+
+        // A piece in a folder is named by its path within that folder.
+        let is_folder = !rest.is_empty();
+        let name = if is_folder { rest.join("/") } else { top.clone() };
+        entries.entry((top.clone(), is_folder)).or_default().push(Piece { name, ..piece });
     }
     entries
         .into_iter()
@@ -159,21 +154,27 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
 
 /// Returns whether these entries are the work of one student, not a class.
 pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
-    let is_source = |entry: &&Entry| {
-        let is_plain = || platforms::parse(&entry.name, false).is_plain();
-        let name = entry.name.to_lowercase();
-        !entry.is_folder && (name.ends_with(".rs") || name == "raft.py") && is_plain()
-    };
-    let is_student =
-        |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();
-    // A single stray source file next to thirty students does not turn the class into one
-    // submission.
-    let source_count = entries.iter().filter(is_source).count();
-    let has_sources = source_count > 0 && source_count >= entries.iter().filter(is_student).count();
-    has_sources
-        || entries
-            .iter()
-            .any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
+    let mut names = entries.iter().map(|entry| entry.name.to_lowercase());
+    if names.any(|name| SUBMISSION_MARKERS.contains(&name.as_str())) {
+        return true;
+    }
+
+    // Loose source files count only if there are at least as many as folders and archives. A stray
+    // one next to thirty students does not turn the class into one submission.
+    let source_count = entries.iter().filter(|entry| is_loose_source(entry)).count();
+    let student_count = entries
+        .iter()
+        .filter(|entry| entry.is_folder || archives::extension_len(&entry.name).is_some())
+        .count();
+    source_count > 0 && source_count >= student_count
+}
+
+/// Returns whether an entry is a source file whose name no platform has written.
+fn is_loose_source(entry: &Entry) -> bool {
+    let name = entry.name.to_lowercase();
+    !entry.is_folder
+        && (name.ends_with(".rs") || name == "raft.py")
+        && platforms::parse(&entry.name, entry.is_folder).is_plain()
 }
 
 /// Returns whether these entries are one student's repository, although the workspace is not at its
@@ -188,10 +189,15 @@ pub(super) fn is_student_repository(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| entry.name == ".git") && !entries.iter().any(shows_class)
 }
 
+/// Returns whether an entry is a repository on disk.
 pub(super) fn is_repository(entry: &Entry) -> bool {
-    matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if super::repository::is_repository(path))
+    match &entry.pieces[..] {
+        [Piece { location: Location::Disk(path), .. }] => super::repository::is_repository(path),
+        _ => false,
+    }
 }
 
+/// Returns whether an entry is hidden or belongs to the course, and so is not a submission.
 pub(super) fn is_auxiliary(entry: &Entry) -> bool {
     entry.name.starts_with('.') || COURSE_FILES.contains(&entry.name.to_lowercase().as_str())
 }
@@ -205,21 +211,25 @@ pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
             // A single-student class whose submission has several folders is not unwrapped.
             return if is_single_submission(&level) || level.is_empty() { entries } else { level };
         };
-        let inner = match (&entry.pieces[..], entry.is_folder) {
-            ([Piece { location: Location::Disk(path), .. }], true) => {
-                in_folder(path, &mut Vec::new()).ok()
-            }
-            ([Piece { location: Location::Disk(path), .. }], false) => {
-                in_archive(path, true).ok().flatten()
-            }
-            (pieces, true) => Some(group_pieces(pieces.to_vec())),
-            _ => None,
-        };
-        match inner {
+
+        // Descend into the only entry, unless it is one student's work.
+        match inner_entries(entry) {
             Some(inner) if !is_single_submission(&inner) && !is_student_repository(&inner) => {
                 level = inner
             }
             _ => return entries,
         }
+    }
+}
+
+/// Returns the entries inside a folder or an archive; `None` if they cannot be listed.
+fn inner_entries(entry: &Entry) -> Option<Vec<Entry>> {
+    match &entry.pieces[..] {
+        [Piece { location: Location::Disk(path), .. }] if entry.is_folder => {
+            in_folder(path, &mut Vec::new()).ok()
+        }
+        [Piece { location: Location::Disk(path), .. }] => in_archive(path, Origin::Student).ok()?,
+        pieces if entry.is_folder => Some(group_pieces(pieces.to_vec())),
+        _ => None,
     }
 }

@@ -3,7 +3,7 @@
 use super::archived_git::ArchivedGit;
 use super::archives;
 use super::input::Input;
-use super::names;
+use super::names::{self, SplitPath};
 use super::numbered::{self, NumberedAttempts};
 use labs::files::Files;
 use labs::graded::source_text;
@@ -57,6 +57,13 @@ pub(super) enum Anomaly {
     Submodule,
 }
 
+/// The unusual entries of one kind.
+pub(super) struct AnomalyCount {
+    pub(super) count: usize,
+    /// The path of the first one, formatted for a message.
+    pub(super) first_path: String,
+}
+
 /// Collects everything found in a submission so far.
 pub(super) struct Collector {
     /// The names of the student files.
@@ -64,8 +71,7 @@ pub(super) struct Collector {
     pub(super) candidates: Vec<Candidate>,
     /// The paths of other Rust files.
     pub(super) other_files: BTreeSet<String>,
-    /// The number of unusual entries of each kind, and the path of the first one.
-    pub(super) anomalies: BTreeMap<Anomaly, (usize, String)>,
+    pub(super) anomalies: BTreeMap<Anomaly, AnomalyCount>,
     /// Notes for the student and the instructor.
     pub(super) notes: Vec<String>,
     /// Reasons why a submitted file may be missing.
@@ -81,6 +87,7 @@ pub(super) struct Collector {
     pub(super) attempts: NumberedAttempts,
     /// The attempt to read, if the others are to be skipped.
     pub(super) only_attempt: Option<u64>,
+    /// The usage so far of [`MAX_KIT_BYTES`], [`MAX_ENTRIES`] and [`MAX_SKIPPED_BYTES`].
     kit_bytes: u64,
     entries: usize,
     unpacked_bytes: u64,
@@ -168,14 +175,18 @@ impl Collector {
 
     /// Records an unusual entry.
     pub(super) fn record_anomaly(&mut self, anomaly: Anomaly, path: &str) {
-        self.anomalies.entry(anomaly).or_insert_with(|| (0, names::display_name(path))).0 += 1;
+        let anomalies = self
+            .anomalies
+            .entry(anomaly)
+            .or_insert_with(|| AnomalyCount { count: 0, first_path: names::display_name(path) });
+        anomalies.count += 1;
     }
 
     /// Counts a file or folder toward the entry limit and returns how to handle it. `depth` is the
     /// number of enclosing archives.
     pub(super) fn classify(&mut self, path: &str, depth: usize) -> FileHandling {
         self.entries += 1;
-        let (components, is_outside) = names::split_path(path);
+        let SplitPath { components, is_outside } = names::split_path(path);
         let Some(name) = components.last() else { return FileHandling::Skip };
         let is_folder = path.ends_with(['/', '\\']);
 
@@ -191,7 +202,7 @@ impl Collector {
             return FileHandling::Skip;
         }
         let attempt = numbered::attempt_of(&components);
-        if self.only_attempt.zip(attempt).is_some_and(|(wanted, actual)| wanted != actual) {
+        if self.only_attempt.is_some() && attempt.is_some() && attempt != self.only_attempt {
             return FileHandling::Skip;
         }
 
@@ -231,7 +242,7 @@ impl Collector {
             || !is_skipped_folder(name)
     }
 
-    /// Returns whether the limit on visited files has been reached.
+    /// Returns whether the limit on visited files has been reached, and if so records an error.
     pub(super) fn is_full(&mut self) -> bool {
         let is_full = self.entries > MAX_ENTRIES;
         if is_full {
@@ -296,7 +307,7 @@ impl Collector {
             reader.take(limit).read_to_end(&mut bytes).is_ok_and(|count| (count as u64) < limit);
         self.kit_bytes += bytes.len() as u64;
         if is_whole && let Some(sources) = &mut self.kit_sources {
-            sources.insert(names::split_path(path).0.join("/"), bytes);
+            sources.insert(names::split_path(path).components.join("/"), bytes);
         }
     }
 
@@ -313,7 +324,7 @@ impl Collector {
         } else if bytes.len() as u64 > MAX_SOURCE_BYTES {
             self.reject(path, "is larger than 1 MiB and was not read.");
         } else {
-            let (path, _) = names::split_path(path);
+            let path = names::split_path(path).components;
             self.candidates.push(Candidate { path, bytes, piece_index: self.piece_number });
         }
     }

@@ -2,7 +2,7 @@
 
 use super::archives::{self, HEADER_BYTES};
 use super::class_entries::{self, Entry, is_auxiliary, is_repository};
-use super::input::Input;
+use super::input::{Input, Origin};
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
 use super::{Location, Piece, Platform, Submission, TimeSource, folder, gradescope, repository};
@@ -34,7 +34,7 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     let entries = if is_folder {
         class_entries::in_folder(class, &mut notes).map_err(io_error)?
     } else {
-        class_entries::in_archive(class, false)?.with_context(|| {
+        class_entries::in_archive(class, Origin::Instructor)?.with_context(|| {
             format!(
                 "{display_path} is neither a folder nor an archive. Specify the folder that \
                  contains the submissions"
@@ -71,6 +71,8 @@ fn is_one_repository(entries: &[Entry]) -> bool {
 /// Groups the entries of a class by student.
 fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>) -> ClassContents {
     notes.extend(entries.iter().filter_map(|entry| misplaced_file_note(class, entry)));
+
+    // Gradescope lists the submitters and times in a separate file.
     let metadata = entries.iter().find(|entry| is_metadata(entry));
     let metadata = metadata.and_then(|entry| read_text(entry.pieces.first()?));
     let mut metadata_by_folder = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
@@ -220,6 +222,7 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
             continue;
         }
 
+        // Identify the student by the name without what all names share: `alice` in `lab2-alice`.
         if let Some(student) = affixes.strip(&parsed.submitter.identifiers[0])
             && parsed.platform == Platform::Plain
         {
@@ -247,6 +250,8 @@ fn latest_submission(
     entries.sort_by_cached_key(|(parsed, entry)| {
         (parsed.submitted_at, parsed.number, modified_time(entry), entry.name.clone())
     });
+
+    // Separate the last entry, and those that were uploaded with it, from the earlier ones.
     let (last, last_name) = entries
         .last()
         .map(|(parsed, entry)| (parsed.clone(), entry.name.clone()))
@@ -265,8 +270,11 @@ fn latest_submission(
         },
         _ => class.to_owned(),
     };
+
     // With a folder, there is no way to tell which file was submitted last.
     let number = if latest.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
+
+    // Give each file the name that the student chose, without the platform's additions.
     let mut pieces = Vec::new();
     for (parsed, entry) in latest {
         for mut piece in entry.pieces {

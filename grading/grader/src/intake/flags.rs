@@ -112,34 +112,20 @@ pub(super) fn in_history(
     }
 
     // The workspace may be in any folder of the repository.
-    let pathspecs = student_files
-        .files()
-        .into_iter()
-        .chain([OWN_CORE, PYTHON_CORE])
-        .map(|path| format!("*{path}"));
-    let pathspecs: Vec<String> = pathspecs.collect();
-    let changes = repository.changes(&repository.commit, &pathspecs);
-    let lfs_objects = changes
-        .as_ref()
-        .map_err(RepositoryError::clone)
-        .and_then(|_| repository.check_complete())
-        .and_then(|()| repository.lfs_objects(&pathspecs));
-    let gap = match lfs_objects {
-        Ok(ids) if lfs::find_files(&ids, submission, student_files).len() == ids.len() => None,
-        Ok(_) => Some(
-            "The clone lacks Git LFS objects: the files of earlier commits cannot be read. Run \
-             `git lfs fetch --all` in it, and grade again."
-                .to_owned(),
-        ),
-        Err(RepositoryError::Defect(_)) => Some(
-            "The clone is partial or damaged: the files of earlier commits cannot be read. Clone \
-             it again without --filter, and grade again."
-                .to_owned(),
-        ),
-        Err(error) => Some(cannot_read("the earlier commits", &error)),
-    };
-    flags.extend(gap.map(|message| Flag::time(message, None, newest)));
+    let lab_files = student_files.files().into_iter().chain([OWN_CORE, PYTHON_CORE]);
+    let pathspecs: Vec<String> = lab_files.map(|path| format!("*{path}")).collect();
 
+    // Flag earlier commits that cannot be read, because one of them may have been on time.
+    let changes = repository.changes(&repository.commit, &pathspecs);
+    let gap = match &changes {
+        Ok(_) => find_missing_files(repository, &pathspecs, submission, student_files),
+        Err(error) => Some(describe_history_error(error)),
+    };
+    if let Some(message) = gap {
+        flags.push(Flag::time(message, None, newest));
+    }
+
+    // Flag the commits that were rewritten, whose work may be older than their dates.
     let changes = changes.unwrap_or_default();
     for Change { commit, authored, committed, .. } in
         changes.iter().filter(|change| change.authored < change.committed)
@@ -155,6 +141,35 @@ pub(super) fn in_history(
 
     flags.extend(on_other_branches(repository, &pathspecs, &changes));
     flags
+}
+
+/// Returns why the lab files of earlier commits cannot be read, or `None` if they can.
+fn find_missing_files(
+    repository: &Repository,
+    pathspecs: &[String],
+    submission: &Submission,
+    student_files: &StudentFiles,
+) -> Option<String> {
+    match repository.check_complete().and_then(|()| repository.lfs_objects(pathspecs)) {
+        Ok(ids) if lfs::find_files(&ids, submission, student_files).len() == ids.len() => None,
+        Ok(_) => Some(
+            "The clone lacks Git LFS objects: the files of earlier commits cannot be read. Run \
+             `git lfs fetch --all` in it, and grade again."
+                .to_owned(),
+        ),
+        Err(error) => Some(describe_history_error(&error)),
+    }
+}
+
+fn describe_history_error(error: &RepositoryError) -> String {
+    match error {
+        RepositoryError::Defect(_) => {
+            "The clone is partial or damaged: the files of earlier commits cannot be read. Clone \
+             it again without --filter, and grade again."
+                .to_owned()
+        }
+        RepositoryError::Failure(_) => cannot_read("the earlier commits", error),
+    }
 }
 
 fn cannot_read(what: &str, error: &RepositoryError) -> String {
@@ -188,14 +203,16 @@ fn on_other_branches(
 
 /// Returns a flag for a branch with work that is not in the `graded` history.
 fn on_branch(branch: &str, unmerged: &[Change], graded: &[Change]) -> Option<Flag> {
-    // A first commit is a starter that the student has fetched.
+    // Find the branch's newest work. A root commit is only a starter that the student has fetched.
     let last = unmerged.iter().find(|change| !change.is_root)?;
     let has_same_files = |other: &&Change| {
         !other.is_root && other.paths.iter().any(|path| last.paths.contains(path))
     };
-    let later_times = graded.iter().filter(has_same_files).map(|other| other.committed);
     let work = format!("commit {:.8} of {}", last.commit, format_time(last.committed));
     let branch = display_name(branch);
+
+    // A later graded commit to the same files may be this work, squashed.
+    let later_times = graded.iter().filter(has_same_files).map(|other| other.committed);
     Some(match later_times.filter(|time| *time > last.committed).min() {
         Some(recorded) => {
             let message = format!(

@@ -115,11 +115,14 @@ mod system {
     pub(in crate::intake) struct Folder(PathBuf);
 
     fn kind(file_type: std::fs::FileType) -> Kind {
-        match () {
-            () if file_type.is_symlink() => Kind::Link,
-            () if file_type.is_dir() => Kind::Folder,
-            () if file_type.is_file() => Kind::File,
-            () => Kind::Other,
+        if file_type.is_symlink() {
+            Kind::Link
+        } else if file_type.is_dir() {
+            Kind::Folder
+        } else if file_type.is_file() {
+            Kind::File
+        } else {
+            Kind::Other
         }
     }
 

@@ -1,6 +1,14 @@
 //! `submission_metadata.yml`: who submitted each folder of a Gradescope export, and when.
 //!
 //! Only three kinds of lines matter, so there is no need for a YAML parser.
+//!
+//! ```text
+//! submission_123:
+//!   :submitters:
+//!   - :name: Alice Brown
+//!     :email: alice@example.org
+//!   :created_at: 2026-10-01 21:59:00.123456000 Z
+//! ```
 
 use super::Identity;
 use crate::dates::{self, ParsedDate};
@@ -22,52 +30,77 @@ pub(super) struct FolderMetadata {
 /// Parses the file. Lines that are not understood are ignored.
 pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
     let mut metadata_by_folder: BTreeMap<String, FolderMetadata> = BTreeMap::new();
-    let mut folder = String::new();
+    let mut folder = "";
     // The top-level key of the folder entry that the current line belongs to.
-    let mut section = String::new();
-    for line in text.lines() {
-        let depth = line.len() - line.trim_start().len();
-        let starts_person = line.trim_start().starts_with("- ");
-        let Some((key, value)) =
-            line.trim_start().trim_start_matches("- ").split_once(": ").or_else(|| {
-                line.trim_start().trim_start_matches("- ").strip_suffix(':').map(|key| (key, ""))
-            })
-        else {
-            continue;
-        };
-        let key = key.trim_matches(':').trim_matches(['"', '\'']);
-        let value = unquote(value);
-        if depth == 0 && !starts_person {
-            folder = key.to_owned();
-            section.clear();
+    let mut section = "";
+
+    for line in text.lines().filter_map(Line::parse) {
+        // An unindented key starts a folder, and a key one level down starts a section in it.
+        if line.indent == 0 && !line.starts_item {
+            folder = line.key;
+            section = "";
             continue;
         }
-        if depth == 2 && !starts_person {
-            section = key.to_owned();
+        if line.indent == 2 && !line.starts_item {
+            section = line.key;
         }
-        let metadata = metadata_by_folder.entry(folder.clone()).or_default();
-        match (section.as_str(), key) {
-            ("submitters", "name" | "sid" | "email") => {
-                if starts_person || metadata.submitters.is_empty() {
-                    metadata.submitters.push(Identity::default());
-                }
-                if let (Some(identity), false) = (metadata.submitters.last_mut(), value.is_empty())
-                {
-                    // An email address is the best identifier, followed by a student number.
-                    let index = if key == "email" { 0 } else { identity.identifiers.len() };
-                    identity.identifiers.insert(index, value);
-                }
-            }
+
+        let metadata = metadata_by_folder.entry(folder.to_owned()).or_default();
+        match (section, line.key) {
+            ("submitters", "name" | "sid" | "email") => metadata.add_identifier(line),
             // Older exports contain a serialized Ruby object here, with the time on a separate
             // line.
-            ("created_at", "created_at" | "utc") => {
-                metadata.submitted_at = metadata.submitted_at.or_else(|| parse_time(&value))
+            ("created_at", "created_at" | "utc") if metadata.submitted_at.is_none() => {
+                metadata.submitted_at = parse_time(&line.value);
             }
             _ => {}
         }
     }
+
     metadata_by_folder.retain(|_, metadata| *metadata != FolderMetadata::default());
     metadata_by_folder
+}
+
+/// A line of the form `key: value` or `key:`.
+struct Line<'a> {
+    indent: usize,
+    /// Whether it starts an item of a list, with `- `.
+    starts_item: bool,
+    key: &'a str,
+    value: String,
+}
+
+impl Line<'_> {
+    fn parse(line: &str) -> Option<Line<'_>> {
+        let unindented = line.trim_start();
+        let content = unindented.trim_start_matches("- ");
+        let (key, value) = match content.split_once(": ") {
+            Some(pair) => pair,
+            None => (content.strip_suffix(':')?, ""),
+        };
+        Some(Line {
+            indent: line.len() - unindented.len(),
+            starts_item: unindented.starts_with("- "),
+            key: key.trim_matches(':').trim_matches(['"', '\'']),
+            value: unquote(value),
+        })
+    }
+}
+
+impl FolderMetadata {
+    /// Adds a name, number or address to the current submitter, or starts a new one with it.
+    fn add_identifier(&mut self, line: Line<'_>) {
+        if line.starts_item || self.submitters.is_empty() {
+            self.submitters.push(Identity::default());
+        }
+        if !line.value.is_empty()
+            && let Some(identity) = self.submitters.last_mut()
+        {
+            // An email address is the best identifier, so it goes first.
+            let index = if line.key == "email" { 0 } else { identity.identifiers.len() };
+            identity.identifiers.insert(index, line.value);
+        }
+    }
 }
 
 /// Removes the quotes from a value.

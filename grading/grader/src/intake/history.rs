@@ -3,7 +3,7 @@
 use super::archived_git::ArchivedGit;
 use super::collect::Collector;
 use super::git::RepositoryError;
-use super::repository::{self, Repository};
+use super::repository::{self, Parents, Repository};
 use super::{
     ExtractedFiles, Platform, Submission, SubmissionTime, TimeSource, choose, flags, lfs, unpack,
 };
@@ -28,7 +28,9 @@ impl History {
         submission: &Submission,
         student_files: &StudentFiles,
     ) -> Option<History> {
-        submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
+        if !submission.has_commit_time() {
+            return None;
+        }
         History::open(submission, student_files).ok()?
     }
 
@@ -41,7 +43,7 @@ impl History {
         submission: &Submission,
         student_files: &StudentFiles,
     ) -> Result<Option<(History, Lines)>, RepositoryError> {
-        if submission.submitted().is_none_or(|submitted| submitted.source != TimeSource::Commit) {
+        if !submission.has_commit_time() {
             return Ok(None);
         }
         let history = match History::open(submission, student_files) {
@@ -61,12 +63,13 @@ impl History {
         submission: &Submission,
         student_files: &StudentFiles,
     ) -> Result<Option<History>, RepositoryError> {
-        History::on_disk(submission).map_or_else(
-            || History::find_nested(submission, student_files),
-            |result| result.map(Some),
-        )
+        match History::on_disk(submission) {
+            Some(history) => history.map(Some),
+            None => History::find_nested(submission, student_files),
+        }
     }
 
+    /// Opens the history of a submission that is itself a repository; `None` if it is not one.
     fn on_disk(submission: &Submission) -> Option<Result<History, RepositoryError>> {
         let history =
             |repository| History { repository, submission: submission.clone(), _copy: None };
@@ -100,18 +103,18 @@ impl History {
         let committed = history.read(&history.repository.commit, student_files)?;
         let is_graded = committed.review_reason.is_none()
             && committed.files == super::extract(submission, student_files).files;
-        Ok(is_graded.then_some(history))
+        if is_graded { Ok(Some(history)) } else { Ok(None) }
     }
 
-    /// Returns the commits of the branch itself, and then all its ancestors. Either may have the
-    /// version that a student had at some time: the second also contains merged branches, but those
-    /// may be the instructor's.
+    /// Returns two lines of development: the commits of the branch itself, and all its ancestors.
+    /// Either may have the version that a student had at some time. The second also contains merged
+    /// branches, but those may be the instructor's.
     pub fn lines(&self) -> Lines {
         self.read_lines().unwrap_or_default()
     }
 
     fn read_lines(&self) -> Result<Lines, RepositoryError> {
-        Ok([self.repository.commits(true)?, self.repository.commits(false)?])
+        Ok([self.repository.commits(Parents::First)?, self.repository.commits(Parents::All)?])
     }
 
     /// Returns the student files of a commit; `None` if it has none, or cannot be read.
@@ -174,14 +177,22 @@ impl History {
 }
 
 impl Submission {
+    /// Returns whether the submission's time is the date of a commit.
+    fn has_commit_time(&self) -> bool {
+        self.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit)
+    }
+
     /// Extracts the student files, and sets the submission's flags.
     pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
         let extracted = super::extract(self, student_files);
         self.flags.clone_from(&extracted.flags);
-        // The extraction has reported a repository that cannot be opened.
-        if let Some(history) = History::on_disk(self)
-            .map_or_else(|| History::for_submission(self, student_files), Result::ok)
-        {
+
+        let history = match History::on_disk(self) {
+            // Ignore a repository that cannot be opened. The extraction has reported it.
+            Some(history) => history.ok(),
+            None => History::for_submission(self, student_files),
+        };
+        if let Some(history) = history {
             self.flags.extend(flags::in_history(&history.repository, self, student_files));
         }
         extracted

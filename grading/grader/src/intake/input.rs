@@ -22,12 +22,24 @@ const ENTRY_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"PK\x01\x02"];
 trait Source: Read + Seek + Send {}
 impl<T: Read + Seek + Send> Source for T {}
 
+/// Where a zip archive comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The instructor's download of a whole class.
+    Instructor,
+    /// A student's submission, or an archive that may be one.
+    Student,
+}
+
 /// A reader over shared bytes that keeps its own position.
 pub(super) struct Input {
     source: Arc<Mutex<dyn Source>>,
+    /// The range of the source that this reader covers.
     start: u64,
     length: u64,
+    /// The position of the next read, relative to `start`.
     position: u64,
+    /// The block that was read last, and its position.
     block: Vec<u8>,
     block_offset: u64,
     /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no
@@ -96,10 +108,15 @@ impl Input {
     /// archive claims to have. A sparse file of many gigabytes, which takes no disk space, could
     /// claim billions and crash the grader. To prevent this, the zip64 record that holds the count
     /// is masked in students' archives, which limits them to 65,535 entries.
-    pub(super) fn unzip(self, whole_class: bool) -> zip::result::ZipResult<zip::ZipArchive<Input>> {
+    pub(super) fn unzip(self, origin: Origin) -> zip::result::ZipResult<zip::ZipArchive<Input>> {
+        // The budget only applies while the archive is being opened.
         let read_budget = self.read_budget.clone();
-        read_budget
-            .store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
+        let max_bytes = match origin {
+            Origin::Instructor => u64::MAX,
+            Origin::Student => MAX_BYTES_TO_OPEN,
+        };
+        read_budget.store(max_bytes, Ordering::Relaxed);
+
         let archive = zip::ZipArchive::new(self.clone())
             .or_else(|error| zip::ZipArchive::new(self.without_trailing_data().ok_or(error)?));
         read_budget.store(u64::MAX, Ordering::Relaxed);
@@ -126,6 +143,8 @@ impl Input {
         if offset == self.block_offset && !self.block.is_empty() {
             return Ok(());
         }
+
+        // Charge the block to the budget, if there is one.
         let count = BLOCK_BYTES.min(self.length - offset);
         let budget = self.read_budget.load(Ordering::Relaxed);
         if budget < count {
@@ -134,6 +153,7 @@ impl Input {
         if budget != u64::MAX {
             self.read_budget.store(budget - count, Ordering::Relaxed);
         }
+
         self.block.clear();
         // A poisoned lock is harmless, because every reader first seeks to its own position.
         let mut source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
@@ -161,6 +181,8 @@ impl Read for Input {
             filled += count;
             self.position += count as u64;
         }
+
+        // Mask the zip64 record while a student's archive is being opened; see `unzip`.
         if self.read_budget.load(Ordering::Relaxed) != u64::MAX
             && buffer[..filled].starts_with(ZIP64_SIGNATURE)
         {

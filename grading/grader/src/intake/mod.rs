@@ -52,6 +52,7 @@ pub use flags::{Concern, Flag};
 pub use git::RepositoryError;
 pub use history::History;
 
+use collect::Collector;
 use input::Input;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -270,7 +271,8 @@ impl Submission {
 
     /// Replaces the time.
     pub fn set_time(&mut self, time: Timestamp, source: TimeSource) {
-        (self.submitted_at, self.time_source) = (Some(time), source);
+        self.submitted_at = Some(time);
+        self.time_source = source;
     }
 
     /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local
@@ -279,7 +281,7 @@ impl Submission {
     /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
         let has_local_times = matches!(self.platform, Platform::Blackboard | Platform::Brightspace);
-        if let (true, Some(time)) = (has_local_times, self.submitted_at) {
+        if has_local_times && let Some(time) = self.submitted_at {
             let local = time.to_zoned_datetime(TimeZone::system()).datetime();
             self.submitted_at =
                 local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
@@ -290,7 +292,7 @@ impl Submission {
 
 /// Extracts the student files from a submission.
 pub fn extract(submission: &Submission, student_files: &StudentFiles) -> ExtractedFiles {
-    read(submission, student_files, false)
+    Reader { submission, student_files, with_sources: false }.read()
 }
 
 /// Extracts the student files and the [other sources](ExtractedFiles::sources), of which a starter
@@ -299,48 +301,47 @@ pub fn extract_with_sources(
     submission: &Submission,
     student_files: &StudentFiles,
 ) -> ExtractedFiles {
-    read(submission, student_files, true)
+    Reader { submission, student_files, with_sources: true }.read()
 }
 
-fn read(
-    submission: &Submission,
-    student_files: &StudentFiles,
+/// Extracts the files of one submission.
+struct Reader<'a> {
+    submission: &'a Submission,
+    student_files: &'a StudentFiles,
+    /// Whether to fill in [`ExtractedFiles::sources`].
     with_sources: bool,
-) -> ExtractedFiles {
-    let new_collector = || {
-        let mut collector = unpack::collector(student_files);
-        collector.kit_sources = with_sources.then(Files::new);
-        collector
-    };
-    let read_pieces = |only_attempt| {
-        let mut collector = new_collector();
-        collector.only_attempt = only_attempt;
-        for (number, piece) in submission.pieces.iter().enumerate() {
-            collector.piece_number = if submission.number > 0 { number } else { 0 };
-            unpack::read_piece(&mut collector, piece);
+}
+
+impl Reader<'_> {
+    fn read(&self) -> ExtractedFiles {
+        // If the submission contains numbered attempts, read the one that counts again by itself,
+        // so that the others neither fill its gaps nor use up its limits.
+        let mut collector = self.read_pieces(None);
+        let (attempt, attempt_note) = collector.attempts.choose().unzip();
+        if attempt.is_some() {
+            collector = self.read_pieces(attempt);
         }
-        collector
-    };
 
-    // The attempt is read again by itself, so that the others neither fill its gaps nor use up its
-    // limits.
-    let collector = read_pieces(None);
-    let (attempt, attempt_note) = collector.attempts.choose().unzip();
-    let collector = if attempt.is_some() { read_pieces(attempt) } else { collector };
-    let choose_files = |mut collector| {
-        lfs::replace_pointers(&mut collector, submission, student_files);
-        choose::choose(collector, student_files)
-    };
-    let mut checkout = choose_files(collector);
+        let checkout = self.choose_files(collector);
+        let mut extracted = self.prefer_last_commit(checkout, attempt);
+        extracted.notes.extend(attempt_note.clone());
+        ExtractedFiles { attempt_note, ..extracted }
+    }
 
-    let mut collector = new_collector();
-    collector.only_attempt = attempt;
-    let mut extracted =
-        match submission.folder().and_then(|path| repository::collect(path, collector)) {
+    /// If the submission is a repository, returns the files of its last commit instead of those
+    /// in its folder, the `checkout`.
+    fn prefer_last_commit(
+        &self,
+        mut checkout: ExtractedFiles,
+        attempt: Option<u64>,
+    ) -> ExtractedFiles {
+        let Some(folder) = self.submission.folder() else { return checkout };
+        match repository::collect(folder, self.collector(attempt)) {
             None => checkout,
-            Some(Ok(committed)) => compare_with_checkout(choose_files(committed), checkout),
+            Some(Ok(committed)) => compare_with_checkout(self.choose_files(committed), checkout),
             Some(Err(RepositoryError::Failure(cause))) => {
-                // The folder may differ from the commit, and grading it could cost points.
+                // Hold it for review. The folder may differ from the commit, and grading it could
+                // cost points.
                 let reason =
                     format!("Cannot read the repository: {cause}. Fix this, and grade again.");
                 checkout.notes.push(reason.clone());
@@ -353,11 +354,36 @@ fn read(
                 ));
                 checkout
             }
-        };
-    extracted.notes.extend(attempt_note.clone());
-    ExtractedFiles { attempt_note, ..extracted }
+        }
+    }
+
+    fn collector(&self, only_attempt: Option<u64>) -> Collector {
+        let mut collector = unpack::collector(self.student_files);
+        collector.only_attempt = only_attempt;
+        if self.with_sources {
+            collector.kit_sources = Some(Files::new());
+        }
+        collector
+    }
+
+    /// Collects the candidates in all files and folders of the submission.
+    fn read_pieces(&self, only_attempt: Option<u64>) -> Collector {
+        let mut collector = self.collector(only_attempt);
+        let is_order_known = self.submission.number > 0;
+        for (number, piece) in self.submission.pieces.iter().enumerate() {
+            collector.piece_number = if is_order_known { number } else { 0 };
+            unpack::read_piece(&mut collector, piece);
+        }
+        collector
+    }
+
+    fn choose_files(&self, mut collector: Collector) -> ExtractedFiles {
+        lfs::replace_pointers(&mut collector, self.submission, self.student_files);
+        choose::choose(collector, self.student_files)
+    }
 }
 
+/// Returns the `committed` files, with a flag if the checkout has uncommitted changes.
 fn compare_with_checkout(
     mut committed: ExtractedFiles,
     checkout: ExtractedFiles,

@@ -24,19 +24,27 @@ pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let without_txt = name.strip_suffix(".txt").unwrap_or(&name);
     let Some((stem, extension @ ("rs" | "py"))) = without_txt.rsplit_once('.') else { return name };
-    let strip_number = |stem: &str, open: &str, close: &str| {
-        let (rest, number) = stem.strip_suffix(close)?.rsplit_once(open)?;
-        is_number(number).then(|| rest.to_owned())
-    };
-    let stem = strip_number(stem, " (", ")")
-        .or_else(|| strip_number(stem, "-", ""))
-        .unwrap_or_else(|| stem.to_owned());
+    let stem =
+        strip_number(stem, " (", ")").or_else(|| strip_number(stem, "-", "")).unwrap_or(stem);
     format!("{stem}.{extension}")
 }
 
-/// Splits a path in an archive into its components, and returns whether it points outside the
-/// archive. This is harmless here, because nothing is written to the path.
-pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
+/// Removes a number between `open` and `close` from the end of a name; `None` if there is none.
+fn strip_number<'a>(name: &'a str, open: &str, close: &str) -> Option<&'a str> {
+    let (rest, number) = name.strip_suffix(close)?.rsplit_once(open)?;
+    if is_number(number) { Some(rest) } else { None }
+}
+
+/// A path in an archive, without `.`, `..` and drive letters.
+pub(super) struct SplitPath {
+    pub(super) components: Vec<String>,
+    /// Whether the path points outside the archive. This is harmless here, because nothing is
+    /// written to the path.
+    pub(super) is_outside: bool,
+}
+
+/// Splits a path in an archive into its components.
+pub(super) fn split_path(path: &str) -> SplitPath {
     let path = path.replace('\\', "/");
     let mut is_outside = path.starts_with('/');
     let mut components = Vec::new();
@@ -50,16 +58,18 @@ pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
             part => components.push(part.to_owned()),
         }
     }
-    (components, is_outside)
+    SplitPath { components, is_outside }
 }
 
 /// Returns the path of an entry inside the archive or folder at `path`.
 pub(super) fn join_path(path: &str, entry: &str) -> String {
-    match (path.is_empty(), split_path(entry).1) {
-        (true, _) => entry.to_owned(),
-        (false, false) => format!("{path}/{entry}"),
-        // Leading `..` components are the only sign that a path points outside.
-        (false, true) => format!("{path}/../{entry}"),
+    if path.is_empty() {
+        entry.to_owned()
+    } else if split_path(entry).is_outside {
+        // Insert `..`, so that the joined path still shows that it points outside.
+        format!("{path}/../{entry}")
+    } else {
+        format!("{path}/{entry}")
     }
 }
 
@@ -130,8 +140,16 @@ pub(crate) fn to_id(word: &str) -> String {
             _ => id.push('-'),
         }
     }
+
+    // Shorten the ID, and remove the separators at both ends.
     let mut id: String = id.trim_matches(['-', '_']).chars().take(MAX_ID_CHARS).collect();
     id.truncate(id.trim_end_matches(['-', '_']).len());
+
+    // Add a prefix to a name that Windows reserves, with or without a digit: `con`, `com1`.
     let stem = id.trim_end_matches(|ch: char| ch.is_ascii_digit());
-    if RESERVED_NAMES.contains(&stem) && id.len() < 5 { format!("s-{id}") } else { id }
+    if RESERVED_NAMES.contains(&stem) && id.len() <= stem.len() + 1 {
+        format!("s-{id}")
+    } else {
+        id
+    }
 }

@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 
 /// The file in which Submitty records the version that the student wants to be graded.
 pub(super) const SETTINGS_FILE: &str = "user_assignment_settings.json";
+/// The words that may precede an attempt's number.
 const PREFIXES: [&str; 7] = ["", "attempt", "submission", "try", "upload", "v", "version"];
+/// A longer number is not that of an attempt, but for example a student's.
+const MAX_DIGITS: usize = 3;
 
 /// The attempts that have been found in a submission.
 #[derive(Default)]
@@ -21,30 +24,37 @@ impl NumberedAttempts {
     /// Returns the attempt that counts, and a note that says so. Numbered folders next to the work
     /// itself are backups.
     pub(super) fn choose(&self) -> Option<(u64, String)> {
-        let count = self.found.len();
-        let latest = self.found.last()?.filter(|_| count > 1 && !self.found.contains(&None))?;
+        if self.found.len() < 2 || self.found.contains(&None) {
+            return None;
+        }
+
+        let latest = self.found.iter().flatten().copied().max()?;
         let (number, reason) = match self.active.filter(|active| *active > 0) {
             Some(active) => (active, "the active one"),
             None => (latest, "the latest"),
         };
-        Some((
-            number,
-            format!(
-                "The submission contains several attempts. Number {number}, {reason}, was graded."
-            ),
-        ))
+        let note = format!(
+            "The submission contains several attempts. Number {number}, {reason}, was graded."
+        );
+        Some((number, note))
     }
 }
 
 /// Returns the number of the attempt that a path belongs to.
 pub(super) fn attempt_of(path: &[String]) -> Option<u64> {
-    // From the inside, because a submission's own archive may be named after the student's number.
-    path.split_last()?.1.iter().rev().find_map(|name| {
-        let name = names::strip_archive_extension(name).to_lowercase();
-        let (prefix, number) =
-            name.split_at(name.find(|character: char| character.is_ascii_digit())?);
-        let is_attempt =
-            number.len() <= 3 && PREFIXES.contains(&prefix.trim_end_matches([' ', '_', '-', '#']));
-        number.parse().ok().filter(|_| is_attempt)
-    })
+    // Search from the innermost folder, because a submission's own archive may be named after the
+    // student's number.
+    let (_, folders) = path.split_last()?;
+    folders.iter().rev().find_map(|name| parse_attempt(name))
+}
+
+/// Returns the number in the name of an attempt's folder or archive; `None` for any other name.
+fn parse_attempt(name: &str) -> Option<u64> {
+    let name = names::strip_archive_extension(name).to_lowercase();
+    let (prefix, number) = name.split_at(name.find(|ch: char| ch.is_ascii_digit())?);
+    let word = prefix.trim_end_matches([' ', '_', '-', '#']);
+    if number.len() > MAX_DIGITS || !PREFIXES.contains(&word) {
+        return None;
+    }
+    number.parse().ok()
 }

@@ -40,27 +40,34 @@ pub(super) struct ParsedName {
 /// format and contain another student's number. If several patterns match, the one that leaves the
 /// longest file name wins.
 pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
-    let canvas = || canvas(name);
-    let is_canvas_name = |parsed: &ParsedName| {
-        // Canvas reduces a person's name to lower-case letters, digits and `_`.
-        let person = &parsed.submitter.identifiers[0];
-        person.chars().all(|ch| ch.is_alphanumeric() || ch == '_')
-            && *person == person.to_lowercase()
-    };
     let interpretations = [
-        canvas().filter(is_canvas_name),
+        canvas(name).filter(has_canvas_spelling),
         brightspace(name),
         blackboard(name),
         moodle(name),
         canvas_anonymous(name),
     ];
     let best = interpretations.into_iter().flatten().max_by_key(|parsed| parsed.file.len());
-    best.or_else(|| autolab(name, is_folder)).or_else(canvas).unwrap_or_else(|| {
-        let word = names::strip_archive_extension(name);
-        let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
-        let file = if is_folder { "" } else { name };
-        parsed_name(Platform::Plain, word, &[word], file)
-    })
+
+    // The weaker patterns apply only if none of those matches.
+    best.or_else(|| autolab(name, is_folder))
+        .or_else(|| canvas(name))
+        .unwrap_or_else(|| plain(name, is_folder))
+}
+
+/// Returns whether the person's name is spelled as by Canvas, which reduces it to lower-case
+/// letters, digits and `_`.
+fn has_canvas_spelling(parsed: &ParsedName) -> bool {
+    let person = &parsed.submitter.identifiers[0];
+    person.chars().all(|ch| ch.is_alphanumeric() || ch == '_') && *person == person.to_lowercase()
+}
+
+/// Interprets the whole name, without its extension, as the student's.
+fn plain(name: &str, is_folder: bool) -> ParsedName {
+    let word = names::strip_archive_extension(name);
+    let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
+    let file = if is_folder { "" } else { name };
+    parsed_name(Platform::Plain, word, &[word], file)
 }
 
 impl ParsedName {
@@ -143,27 +150,26 @@ fn brightspace(name: &str) -> Option<ParsedName> {
     let (number, _) = numbers
         .split_once('-')
         .filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
-    // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the
-    // time remains unknown.
-    let parse_time = || {
-        let (day, meridiem) = time.trim().rsplit_once(' ')?;
-        let (day, clock) = day.rsplit_once(' ')?;
-        let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
-        local_timestamp(
-            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {meridiem}"))
-                .ok()?,
-        )
-    };
-    let parsed = parsed_name(
-        Platform::Brightspace,
-        number,
-        &[person, number],
-        parts.next().unwrap_or_default(),
-    );
-    Some(ParsedName { submitted_at: parse_time(), ..parsed })
+
+    let file = parts.next().unwrap_or_default();
+    Some(ParsedName {
+        submitted_at: brightspace_time(time),
+        ..parsed_name(Platform::Brightspace, number, &[person, number], file)
+    })
+}
+
+/// Parses a time such as `Oct 1, 2026 926 PM`, which has no colon. If the month name is in another
+/// language, the time remains unknown.
+fn brightspace_time(time: &str) -> Option<Timestamp> {
+    let (rest, meridiem) = time.trim().rsplit_once(' ')?;
+    let (day, clock) = rest.rsplit_once(' ')?;
+    let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
+    let text = format!("{day} {hour}:{minute} {meridiem}");
+    local_timestamp(DateTime::strptime("%b %d, %Y %I:%M %p", text).ok()?)
 }
 
 fn canvas(name: &str) -> Option<ParsedName> {
+    // Find the person's number and the file's, which are adjacent words in the middle of the name.
     let parts: Vec<&str> = name.split('_').collect();
     let mut positions = (1..parts.len().saturating_sub(2)).filter(|index| {
         let person = parts[*index];
@@ -174,8 +180,11 @@ fn canvas(name: &str) -> Option<ParsedName> {
     // A second match means that either the file name or the person's name resembles Canvas's
     // pattern.
     let may_be_forged = positions.next().is_some();
+
+    // The person's name comes before the numbers, and the student's file name after them.
     let late = parts[index - 1] == "LATE" && index > 1;
-    let person = parts[..index - usize::from(late)].join("_");
+    let name_end = if late { index - 1 } else { index };
+    let person = parts[..name_end].join("_");
     let file = parts[index + 2..].join("_");
     // Canvas always pairs a number with the same name, so a different name indicates a forgery.
     let key = format!("{person}_{}", parts[index]);
@@ -207,12 +216,17 @@ pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
 
 /// Parses a Canvas file name from an anonymous assignment. The IDs are case-sensitive.
 fn canvas_anonymous(name: &str) -> Option<ParsedName> {
-    let (late, rest) = name.strip_prefix("LATE_").map_or((false, name), |rest| (true, rest));
+    let late = name.starts_with("LATE_");
+    let rest = name.strip_prefix("LATE_").unwrap_or(name);
     let (id, rest) = rest.strip_prefix("anon_")?.split_once('_')?;
     let (number, file) = rest.split_once('_')?;
     let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    if !is_id || !is_number(number) {
+        return None;
+    }
+
     let person = format!("anon_{id}");
-    (is_id && is_number(number)).then(|| ParsedName {
+    Some(ParsedName {
         late,
         number: number.parse().unwrap_or(0),
         key: person.clone(),
@@ -231,17 +245,6 @@ pub(super) struct Affixes {
 impl Affixes {
     pub(super) fn from_names(names: &[&str]) -> Affixes {
         const SEPARATORS: [char; 3] = ['-', '_', ' '];
-        let longest = |pieces: BTreeSet<&str>, has_affix: fn(&str, &str) -> bool| {
-            let shared = |piece: &&str| {
-                names.iter().filter(|name| has_affix(name, piece)).count() * 5 >= names.len() * 4
-            };
-            pieces
-                .into_iter()
-                .filter(shared)
-                .max_by_key(|piece| piece.len())
-                .unwrap_or_default()
-                .to_owned()
-        };
         let mut prefixes = BTreeSet::new();
         let mut suffixes = BTreeSet::new();
         for name in names {
@@ -251,8 +254,8 @@ impl Affixes {
             }
         }
         Affixes {
-            prefix: longest(prefixes, |name, piece| name.starts_with(piece)),
-            suffix: longest(suffixes, |name, piece| name.ends_with(piece)),
+            prefix: longest_shared(prefixes, names, |name, prefix| name.starts_with(prefix)),
+            suffix: longest_shared(suffixes, names, |name, suffix| name.ends_with(suffix)),
         }
     }
 
@@ -260,6 +263,20 @@ impl Affixes {
     pub(super) fn strip<'a>(&self, name: &'a str) -> Option<&'a str> {
         let rest = name.strip_prefix(self.prefix.as_str()).unwrap_or(name);
         let rest = rest.strip_suffix(self.suffix.as_str()).unwrap_or(rest);
-        (!rest.is_empty() && rest != name).then_some(rest)
+        if rest.is_empty() || rest == name { None } else { Some(rest) }
     }
+}
+
+/// Returns the longest of these affixes that most `names` have, or an empty string.
+fn longest_shared(
+    mut affixes: BTreeSet<&str>,
+    names: &[&str],
+    has_affix: fn(&str, &str) -> bool,
+) -> String {
+    const MIN_PERCENT: usize = 80;
+    affixes.retain(|affix| {
+        let count = names.iter().filter(|name| has_affix(name, affix)).count();
+        count * 100 >= names.len() * MIN_PERCENT
+    });
+    affixes.into_iter().max_by_key(|affix| affix.len()).unwrap_or_default().to_owned()
 }

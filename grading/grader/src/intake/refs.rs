@@ -93,6 +93,7 @@ impl Refs {
         self.files.get(path).and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default().trim()
     }
 
+    /// Returns the path of a file that belongs to the checkout, such as `HEAD`.
     fn own(&self, name: &str) -> String {
         format!("{}{name}", self.own_prefix)
     }
@@ -164,12 +165,21 @@ impl Refs {
     fn in_files(&self) -> BTreeMap<&str, String> {
         let mut refs = parse_list(self.text("packed-refs"));
         let loose = self.files.keys().filter(|path| path.starts_with("refs/"));
+
+        // A loose reference overrides a packed one.
         for name in loose.clone() {
-            refs.extend(parse_object_id(self.text(name)).map(|id| (name.as_str(), id)));
+            if let Some(id) = parse_object_id(self.text(name)) {
+                refs.insert(name, id);
+            }
         }
+
+        // A symbolic reference has the ID of its target.
         for name in loose {
-            let target = self.text(name).strip_prefix("ref: ").and_then(|target| refs.get(target));
-            refs.extend(target.cloned().map(|id| (name.as_str(), id)));
+            if let Some(target) = self.text(name).strip_prefix("ref: ")
+                && let Some(id) = refs.get(target).cloned()
+            {
+                refs.insert(name, id);
+            }
         }
         refs
     }
@@ -178,9 +188,10 @@ impl Refs {
     fn head_in_files(&self, branches: &Branches) -> Result<String, RepositoryError> {
         let head = self.text(&self.own("HEAD"));
         match head.strip_prefix("ref: refs/heads/") {
-            Some(branch) => {
-                branches.get(branch).cloned().map_or_else(|| default_commit(branches), Ok)
-            }
+            Some(branch) => match branches.get(branch) {
+                Some(commit) => Ok(commit.clone()),
+                None => default_commit(branches),
+            },
             None => parse_object_id(head).ok_or_else(|| {
                 RepositoryError::defect("its branch does not point to a valid commit ID")
             }),
@@ -239,18 +250,23 @@ fn parse_list(text: &str) -> BTreeMap<&str, String> {
         .collect()
 }
 
+/// Returns the local and remote branches among these references.
 fn branches(refs: &BTreeMap<&str, String>) -> Branches {
-    let branch = |(name, commit): (&&str, &String)| {
-        let name = name.strip_prefix("refs/heads/").or_else(|| {
-            name.strip_prefix("refs/remotes/").filter(|name| !name.ends_with("/HEAD"))
-        })?;
-        Some((name.to_owned(), commit.clone()))
-    };
-    refs.iter().filter_map(branch).collect()
+    let mut branches = Branches::new();
+    for (name, commit) in refs {
+        if let Some(local) = name.strip_prefix("refs/heads/") {
+            branches.insert(local.to_owned(), commit.clone());
+        } else if let Some(remote) = name.strip_prefix("refs/remotes/")
+            && !remote.ends_with("/HEAD")
+        {
+            branches.insert(remote.to_owned(), commit.clone());
+        }
+    }
+    branches
 }
 
-/// A server's default branch is often `master` although students push `main`, or the other way
-/// round.
+/// Returns the commit to grade if `HEAD` has none. A server's default branch is often `master`
+/// although students push `main`, or the other way round.
 fn default_commit(branches: &Branches) -> Result<String, RepositoryError> {
     let names = ["main", "master", "origin/main", "origin/master"];
     let commit =
@@ -262,5 +278,5 @@ fn default_commit(branches: &Branches) -> Result<String, RepositoryError> {
 pub(super) fn parse_object_id(text: &str) -> Option<String> {
     let id = text.trim();
     let is_valid = matches!(id.len(), 40 | 64) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_valid.then(|| id.to_owned())
+    if is_valid { Some(id.to_owned()) } else { None }
 }

@@ -17,6 +17,10 @@ use std::path::Path;
 /// Maximum number of a shallow clone's oldest commits to examine.
 const MAX_SHALLOW_COMMITS: usize = 50;
 const NOT_A_COMMIT: &str = "it does not name a commit with a valid date";
+/// The mode of a symbolic link in a tree.
+const LINK_MODE: &str = "120000";
+/// Maximum length of the line that `git cat-file --batch` prints before an object.
+const MAX_HEADER_BYTES: u64 = 200;
 
 type Result<T> = std::result::Result<T, RepositoryError>;
 
@@ -26,6 +30,14 @@ pub(super) struct Repository {
     refs: Refs,
     pub(super) commit: String,
     pub(super) branches: Branches,
+}
+
+/// Which parents of a merge to follow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Parents {
+    /// Only the branch that was merged into.
+    First,
+    All,
 }
 
 /// A file in a commit.
@@ -75,8 +87,11 @@ impl Repository {
         let common = Folder::open(common_path).map_err(io_error)?;
         check_self_contained(&common.folder("objects").map_err(io_error)?)?;
 
-        let worktree = (common_path != git_path).then(|| Folder::open(git_path));
-        let refs = Refs::read(&common, worktree.transpose().map_err(io_error)?.as_ref())?;
+        let mut worktree = None;
+        if common_path != git_path {
+            worktree = Some(Folder::open(git_path).map_err(io_error)?);
+        }
+        let refs = Refs::read(&common, worktree.as_ref())?;
         Repository::new(&common_path.join("objects"), refs)
     }
 
@@ -104,8 +119,11 @@ impl Repository {
         if revision.starts_with('-') {
             return Err(RepositoryError::defect("a revision cannot start with `-`"));
         }
-        // Git would prefer a tag of the same name, which staff may not know about.
-        if let Some(commit) = self.branches.get(revision).filter(|_| revision != "HEAD") {
+
+        // Try branches first. Git would prefer a tag of the same name, which staff may not know.
+        if revision != "HEAD"
+            && let Some(commit) = self.branches.get(revision)
+        {
             return self.find_commit(commit);
         }
 
@@ -140,18 +158,6 @@ impl Repository {
         ];
         arguments.extend(["--format=%x00%H %at %ct %P", "--name-only", range, "--"]);
         arguments.extend(pathspecs.iter().map(String::as_str));
-        let parse_change = |text: &str| {
-            let mut lines = text.lines().filter(|line| !line.is_empty());
-            let fields: Vec<&str> = lines.next()?.split_whitespace().collect();
-            let time = |index: usize| Timestamp::from_second(fields.get(index)?.parse().ok()?).ok();
-            Some(Change {
-                commit: parse_object_id(fields.first()?)?,
-                authored: time(1)?,
-                committed: time(2)?,
-                is_root: fields.len() == 3,
-                paths: lines.map(str::to_owned).collect(),
-            })
-        };
         Ok(self.git.output(&arguments)?.split('\0').filter_map(parse_change).collect())
     }
 
@@ -173,9 +179,9 @@ impl Repository {
 
     /// Returns the last commit and its ancestors, newest first. In a damaged repository, these are
     /// the ones that can be read; [`Repository::check_complete`] reports the damage.
-    pub(super) fn commits(&self, first_parent: bool) -> Result<Vec<SubmissionTime>> {
+    pub(super) fn commits(&self, parents: Parents) -> Result<Vec<SubmissionTime>> {
         let mut arguments = vec!["rev-list", "--timestamp", "--max-count=10000"];
-        if first_parent {
+        if parents == Parents::First {
             arguments.push("--first-parent");
         }
         arguments.extend([&self.commit, "--"]);
@@ -193,6 +199,7 @@ impl Repository {
 
     /// Reads the files of a commit.
     pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> Result<()> {
+        // Read the lab files first, because reading stops at the first file that exceeds a limit.
         let mut blobs = self.list_blobs(commit, collector)?;
         blobs.sort_by_key(|blob| blob.handling != FileHandling::Source);
         self.read_blobs(&blobs, collector)
@@ -216,20 +223,22 @@ impl Repository {
             }
             has_entries = true;
 
+            // Each entry has the form `MODE KIND ID<tab>PATH`.
             let line = String::from_utf8_lossy(&line);
             let Some((fields, path)) = line.trim_end_matches('\0').split_once('\t') else {
                 continue;
             };
             let fields: Vec<&str> = fields.split(' ').collect();
             let [mode, kind, id] = fields[..] else { continue };
-            match (mode, kind, collector.classify(path, 0)) {
-                (_, "commit", _) => collector.record_anomaly(Anomaly::Submodule, path),
-                (_, _, FileHandling::Skip) | (_, "tree", _) => {}
-                ("120000", ..) => collector.record_anomaly(Anomaly::Link, path),
-                (_, _, handling @ (FileHandling::Source | FileHandling::KitSource)) => {
-                    blobs.push(Blob { id: id.to_owned(), path: path.to_owned(), handling })
-                }
-                _ => {}
+            let handling = collector.classify(path, 0);
+            if kind == "commit" {
+                collector.record_anomaly(Anomaly::Submodule, path);
+            } else if kind == "tree" || handling == FileHandling::Skip {
+                continue;
+            } else if mode == LINK_MODE {
+                collector.record_anomaly(Anomaly::Link, path);
+            } else if matches!(handling, FileHandling::Source | FileHandling::KitSource) {
+                blobs.push(Blob { id: id.to_owned(), path: path.to_owned(), handling });
             }
         }
         if has_entries { Ok(blobs) } else { Err(RepositoryError::defect("the commit is empty")) }
@@ -245,11 +254,13 @@ impl Repository {
             // other to read.
             let mut header = String::new();
             let result = writeln!(requests, "{id}")
-                .and_then(|()| (&mut responses).take(200).read_line(&mut header));
+                .and_then(|()| (&mut responses).take(MAX_HEADER_BYTES).read_line(&mut header));
             if !result.is_ok_and(|count| count > 0) {
                 drop(requests);
                 return Err(early_exit(process));
             }
+
+            // The header is `ID blob SIZE`, unless the object is missing.
             let size = header.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse().ok());
             let Some(size) = size else {
                 if *handling == FileHandling::Source {
@@ -282,6 +293,21 @@ impl Repository {
         reject_missing(collector, &missing, &process.finish()?);
         Ok(())
     }
+}
+
+/// Parses a commit in the log of [`Repository::changes`]: a line with its ID, its two dates and its
+/// parents, followed by one line per changed path.
+fn parse_change(text: &str) -> Option<Change> {
+    let mut lines = text.lines().filter(|line| !line.is_empty());
+    let fields: Vec<&str> = lines.next()?.split_whitespace().collect();
+    let [commit, authored, committed, parents @ ..] = &fields[..] else { return None };
+    Some(Change {
+        commit: parse_object_id(commit)?,
+        authored: Timestamp::from_second(authored.parse().ok()?).ok()?,
+        committed: Timestamp::from_second(committed.parse().ok()?).ok()?,
+        is_root: parents.is_empty(),
+        paths: lines.map(str::to_owned).collect(),
+    })
 }
 
 /// Parses a line of `git rev-list --timestamp`.

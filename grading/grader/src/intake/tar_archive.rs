@@ -34,8 +34,11 @@ pub(super) fn read_archive(
         }
         !collector.is_full()
     });
+
+    // Reaching the limit also fails the read, but has its own message.
     let remaining = metered.remaining;
-    if let (false, Err(error)) = (collector.track_unpacked(remaining, path), result) {
+    let has_reached_limit = collector.track_unpacked(remaining, path);
+    if !has_reached_limit && let Err(error) = result {
         collector.record_io_error(path, &error);
     }
 }
@@ -46,6 +49,7 @@ type Visit<'a> = dyn FnMut(&str, EntryType, &mut Entry<'_, &mut dyn Read>) -> bo
 /// Visits each file, folder and link of an archive.
 pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<()> {
     let mut archive = Archive::new(reader);
+    // The name of the next entry, if a record before it has given one.
     let mut long_name = None;
     for entry in archive.entries()?.raw(true) {
         let mut entry = entry?;

@@ -21,8 +21,14 @@ pub(super) fn read_piece(collector: &mut Collector, path: &Path, name: &str) {
         Ok(Kind::File) => {
             open(path).and_then(Input::new).map(|input| collector.read_file(name, input, 0))
         }
-        Ok(Kind::Link) => return collector.record_anomaly(Anomaly::Link, &display_path),
-        Ok(Kind::Other) => return collector.record_anomaly(Anomaly::SpecialFile, &display_path),
+        Ok(Kind::Link) => {
+            collector.record_anomaly(Anomaly::Link, &display_path);
+            Ok(())
+        }
+        Ok(Kind::Other) => {
+            collector.record_anomaly(Anomaly::SpecialFile, &display_path);
+            Ok(())
+        }
         Err(error) => Err(error),
     };
     if let Err(error) = result {
@@ -30,43 +36,68 @@ pub(super) fn read_piece(collector: &mut Collector, path: &Path, name: &str) {
     }
 }
 
+/// Reads everything in a folder, which is at `path` in the submission and `depth` levels deep.
 fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
     let entries = match folder.entries() {
         Ok(entries) => entries,
         Err(error) => {
-            return collector.record_unreadable(path, &error);
+            collector.record_unreadable(path, &error);
+            return;
         }
     };
+
     for (name, kind) in entries {
         if collector.is_full() {
             return;
         }
         let path = names::join_path(path, &name);
-        match kind {
-            Kind::Folder if depth >= MAX_DEPTH => {
-                collector.record_read_error(format!(
-                    "Folders more than {MAX_DEPTH} levels deep were ignored."
-                ));
-            }
-            // Entries of a skipped folder do not even count towards the limit.
-            Kind::Folder if !collector.should_enter(&path) => {}
-            Kind::Folder => match folder.folder(&name) {
-                Ok(folder) => walk(collector, &folder, &path, depth + 1),
-                Err(error) => collector.record_unreadable(&path, &error),
-            },
-            kind => match (collector.classify(&path, 0), kind) {
-                (FileHandling::Skip, _) => {}
-                (_, Kind::Link) => collector.record_anomaly(Anomaly::Link, &path),
-                (_, Kind::Other) => collector.record_anomaly(Anomaly::SpecialFile, &path),
-                (handling, _) => match folder.file(&name) {
-                    Ok(file) if handling == FileHandling::Archive => match Input::new(file) {
-                        Ok(input) => collector.read_file(&path, input, 0),
-                        Err(error) => collector.record_io_error(&path, &error),
-                    },
-                    Ok(mut file) => collector.read(handling, &path, &mut file, 0),
-                    Err(error) => collector.record_unreadable(&path, &error),
-                },
-            },
+        if kind == Kind::Folder {
+            visit_folder(collector, folder, &name, &path, depth);
+        } else {
+            visit_file(collector, folder, &name, &path, kind);
         }
+    }
+}
+
+/// Descends into a subfolder of `parent`, unless it is too deep or never contains student files.
+fn visit_folder(collector: &mut Collector, parent: &Folder, name: &str, path: &str, depth: usize) {
+    if depth >= MAX_DEPTH {
+        collector
+            .record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
+        return;
+    }
+
+    // The entries of a skipped folder do not even count towards the limit.
+    if !collector.should_enter(path) {
+        return;
+    }
+    match parent.folder(name) {
+        Ok(folder) => walk(collector, &folder, path, depth + 1),
+        Err(error) => collector.record_unreadable(path, &error),
+    }
+}
+
+/// Reads an entry of `parent` that is not a folder, if the collector wants it.
+fn visit_file(collector: &mut Collector, parent: &Folder, name: &str, path: &str, kind: Kind) {
+    let handling = collector.classify(path, 0);
+    if handling == FileHandling::Skip {
+        return;
+    }
+
+    // Report links and special files instead of opening them.
+    if kind != Kind::File {
+        let anomaly = if kind == Kind::Link { Anomaly::Link } else { Anomaly::SpecialFile };
+        collector.record_anomaly(anomaly, path);
+        return;
+    }
+
+    match parent.file(name) {
+        // An archive on disk is read in place, without a temporary copy.
+        Ok(file) if handling == FileHandling::Archive => match Input::new(file) {
+            Ok(input) => collector.read_file(path, input, 0),
+            Err(error) => collector.record_io_error(path, &error),
+        },
+        Ok(mut file) => collector.read(handling, path, &mut file, 0),
+        Err(error) => collector.record_unreadable(path, &error),
     }
 }

@@ -1,7 +1,7 @@
 //! Reads zip archives. Only the required entries are decompressed.
 
 use super::collect::{Anomaly, Collector, FileHandling};
-use super::input::Input;
+use super::input::{Input, Origin};
 use super::names;
 use zip::result::{ZipError, ZipResult};
 use zip::{SUPPORTED_COMPRESSION_METHODS, ZipArchive};
@@ -21,16 +21,21 @@ const UNSUPPORTED_METHOD: &str =
 
 /// Reads the archive at `path`. `depth` is the number of enclosing archives.
 pub(super) fn read_archive(collector: &mut Collector, path: &str, input: Input, depth: usize) {
-    let mut archive = match input.unzip(false) {
+    let mut archive = match input.unzip(Origin::Student) {
         Ok(archive) => archive,
-        Err(ZipError::Io(error)) => return collector.record_io_error(path, &error),
-        Err(_) => return collector.record_damage(path),
+        Err(error) => {
+            record_error(collector, path, error);
+            return;
+        }
     };
     for index in 0..archive.len() {
         if collector.is_full() {
             break;
         }
-        let Ok(name) = entry_name(&archive, index) else { return collector.record_damage(path) };
+        let Ok(name) = entry_name(&archive, index) else {
+            collector.record_damage(path);
+            return;
+        };
         let name = names::join_path(path, &name);
         read_entry(collector, &mut archive, index, &name, depth + 1);
     }
@@ -79,7 +84,14 @@ pub(super) fn read_entry(
                 "The archive is encrypted. Submit it again without a password.".to_owned(),
             );
         }
-        Err(ZipError::Io(error)) => collector.record_io_error(path, &error),
-        Err(_) => collector.record_damage(path),
+        Err(error) => record_error(collector, path, error),
+    }
+}
+
+/// Records why an archive or one of its entries cannot be read.
+fn record_error(collector: &mut Collector, path: &str, error: ZipError) {
+    match error {
+        ZipError::Io(error) => collector.record_io_error(path, &error),
+        _ => collector.record_damage(path),
     }
 }

@@ -6,20 +6,29 @@ use unicode_normalization::UnicodeNormalization;
 /// Strips invisible content from a cell: unusual spaces, control characters, and the markers in
 /// `="00123"` and `'00123`, which keep numbers as text.
 pub(super) fn clean(cell: &str) -> String {
-    let is_visible = |ch: &char| {
-        // Zero-width joiners are legitimate in emojis and, in some languages, in names.
-        let invisible = matches!(
-            ch,
-            '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}'
-        );
-        ch.is_whitespace() || !(ch.is_control() || invisible)
-    };
-    let cell: String = cell.nfc().filter(is_visible).collect();
+    let cell: String = cell.nfc().filter(|ch| ch.is_whitespace() || !is_invisible(*ch)).collect();
     let cell = cell.split_whitespace().collect::<Vec<_>>().join(" ");
-    let quoted = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
-    let without_apostrophe =
-        cell.strip_prefix('\'').filter(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()));
-    quoted.or(without_apostrophe).map(str::to_owned).unwrap_or(cell)
+
+    if let Some(quoted) = cell.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')) {
+        return quoted.to_owned();
+    }
+    if let Some(number) = cell.strip_prefix('\'')
+        && number.starts_with(|ch: char| ch.is_ascii_digit())
+    {
+        return number.to_owned();
+    }
+    cell
+}
+
+/// Returns whether a character is for control or layout. Zero-width joiners do not count, because
+/// they are legitimate in emojis and, in some languages, in names.
+fn is_invisible(ch: char) -> bool {
+    ch.is_control()
+        || matches!(ch, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}')
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Parses an ID or login. Returns an empty string for the placeholders that spreadsheets and
@@ -33,21 +42,22 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
     if MISSING_VALUES.contains(&cell) || cell.starts_with('#') {
         return Ok(String::new());
     }
-    // Some keyboards produce full-width digits.
+
+    // Convert the full-width digits that some keyboards produce.
     let normalized: String = cell.nfkc().collect();
     let cell = if normalized.is_ascii() { normalized.as_str() } else { cell };
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if let Some((number, zeros)) = cell.split_once(['.', ','])
+
+    // Undo a spreadsheet's number formats. First decimals and separators: `1234.00`, `1,234`.
+    if let Some((number, "0" | "00")) = cell.split_once(['.', ','])
         && is_digits(number)
-        && !zeros.is_empty()
-        && zeros.bytes().all(|byte| byte == b'0')
-        && zeros.len() < 3
     {
         return Ok(number.to_owned());
     }
     if let Some(number) = strip_thousands_separators(cell) {
         return Ok(number);
     }
+
+    // Then scientific notation: `1.234E+3`.
     let lower = cell.to_ascii_lowercase();
     if let Some((number, exponent)) = lower.split_once("e+")
         && is_digits(exponent)
@@ -72,12 +82,12 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
 fn strip_thousands_separators(cell: &str) -> Option<String> {
     let separator = cell.chars().find(|ch| !ch.is_ascii_digit())?;
     let groups: Vec<&str> = cell.split(separator).collect();
-    let is_full_group =
-        |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
     let (first, others) = groups.split_first()?;
-    let has_valid_start = (1..=3).contains(&first.len()) && !first.starts_with('0');
-    (" ,.'’".contains(separator) && has_valid_start && others.iter().all(is_full_group))
-        .then(|| groups.concat())
+    let is_number = " ,.'’".contains(separator)
+        && (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && others.iter().all(|group| group.len() == 3 && is_digits(group));
+    if is_number { Some(groups.concat()) } else { None }
 }
 
 /// Parses a number of days.

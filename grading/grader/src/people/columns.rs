@@ -73,12 +73,21 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
     (Field::ExtraDays, &["extradays", "extraday", "extensiondays", "extension"]),
 ];
 
+/// A column whose title is one of the [`SPELLINGS`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Column {
+    field: Field,
+    /// The position of the title among the field's spellings. A lower rank is less ambiguous.
+    rank: usize,
+    /// The position of the column in a row.
+    index: usize,
+}
+
 /// The columns of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Columns {
-    /// The recognized columns: the kind of data, the rank of the name, and the index. The least
-    /// ambiguous names come first.
-    recognized: Vec<(Field, usize, usize)>,
+    /// The recognized columns, with the least ambiguous titles first.
+    recognized: Vec<Column>,
     /// The number of further columns that are recognized elsewhere.
     other_count: usize,
     /// Notes about columns whose names may contain typos.
@@ -95,15 +104,16 @@ impl Columns {
     pub(super) fn identifies_people(&self) -> bool {
         let identifying_fields =
             [Field::Id, Field::Login, Field::Email, Field::Name, Field::First, Field::Last];
-        self.recognized.iter().any(|(field, ..)| identifying_fields.contains(field))
+        self.recognized.iter().any(|column| identifying_fields.contains(&column.field))
     }
 
     /// Returns whether the group column's header implies several groups per cell.
     pub(super) fn has_group_lists(&self) -> bool {
+        /// The rank of `groups`. The spellings from there on are plurals.
         const FIRST_PLURAL_RANK: usize = 5;
         self.recognized
             .iter()
-            .any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
+            .any(|column| column.field == Field::Group && column.rank >= FIRST_PLURAL_RANK)
     }
 
     /// Returns the non-empty cells of a row with this kind of data.
@@ -112,9 +122,9 @@ impl Columns {
         field: Field,
         row: &'a StringRecord,
     ) -> impl Iterator<Item = String> + 'a {
-        let columns = self.recognized.iter().filter(move |(kind, ..)| *kind == field);
+        let columns = self.recognized.iter().filter(move |column| column.field == field);
         columns
-            .filter_map(|(_, _, column)| row.get(*column).map(clean))
+            .filter_map(|column| row.get(column.index).map(clean))
             .filter(|cell| !cell.is_empty())
     }
 
@@ -129,51 +139,74 @@ impl Columns {
 /// # Errors
 /// Returns an error if two columns have the same meaning.
 pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
+    /// Shorter titles are not checked for typos.
+    const MIN_TYPO_BYTES: usize = 4;
+
     let mut columns = Columns::default();
     let mut unknown_titles = Vec::new();
-    for (column, cell) in row.iter().enumerate() {
-        let word = fuzzy_key(cell);
-        let find = |(field, words): &(Field, &[&str])| {
-            Some((*field, words.iter().position(|spelling| *spelling == word)?))
-        };
-        match SPELLINGS.iter().find_map(find) {
-            Some((field, rank)) => columns.recognized.push((field, rank, column)),
-            None if is_about_deadlines(cell) => columns.other_count += 1,
-            None if word.len() > 3 => unknown_titles.push(cell),
-            None => {}
+    for (index, title) in row.iter().enumerate() {
+        let key = fuzzy_key(title);
+        if let Some(column) = recognize(&key, index) {
+            columns.recognized.push(column);
+        } else if is_about_deadlines(title) {
+            columns.other_count += 1;
+        } else if key.len() >= MIN_TYPO_BYTES {
+            unknown_titles.push(title);
         }
     }
-    columns.recognized.sort_by_key(|(_, rank, column)| (*rank, *column));
-    for (index, (field, rank, column)) in columns.recognized.iter().enumerate() {
-        // A person can have several IDs and logins, any of which may identify a submission. All
-        // other columns must be unique.
-        let is_repeatable = matches!(field, Field::Id | Field::Login);
-        let other = columns.recognized[..index]
-            .iter()
-            .find(|(kind, other, _)| kind == field && (!is_repeatable || other == rank));
-        if let Some((_, _, other)) = other {
-            let [first, second] =
-                [other, column].map(|column| clean(row.get(*column).unwrap_or_default()));
-            let problem = if first == second {
-                format!("there are two columns named `{first}`")
-            } else {
-                format!("the columns `{first}` and `{second}` have the same meaning")
-            };
-            bail!("{problem}. Rename or delete one");
-        }
-    }
-    for cell in unknown_titles {
-        let missing = SPELLINGS
-            .iter()
-            .filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
-        let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();
-        if let Some(suggestion) = suggest::nearest(&fuzzy_key(cell), &names).first() {
-            let suggestion = if suggestion == "extradays" { "extra days" } else { suggestion };
-            columns.notes.push(format!(
-                "ignoring the unknown column `{}`; did you mean `{suggestion}`?",
-                clean(cell)
-            ));
-        }
+    columns.recognized.sort_by_key(|column| (column.rank, column.index));
+    check_unique(&columns.recognized, row)?;
+
+    for title in unknown_titles {
+        columns.notes.extend(typo_note(title, &columns.recognized));
     }
     Ok(columns)
+}
+
+/// Looks up a title, without its spaces and punctuation, in the [`SPELLINGS`].
+fn recognize(key: &str, index: usize) -> Option<Column> {
+    for (field, spellings) in SPELLINGS {
+        if let Some(rank) = spellings.iter().position(|spelling| *spelling == key) {
+            return Some(Column { field, rank, index });
+        }
+    }
+    None
+}
+
+/// Fails if two columns have the same meaning.
+fn check_unique(columns: &[Column], titles: &StringRecord) -> anyhow::Result<()> {
+    for (position, column) in columns.iter().enumerate() {
+        // A person can have several IDs and logins, any of which may identify a submission. Only
+        // their titles must differ.
+        let is_repeatable = matches!(column.field, Field::Id | Field::Login);
+        let duplicate = columns[..position].iter().find(|other| {
+            other.field == column.field && (!is_repeatable || other.rank == column.rank)
+        });
+        let Some(duplicate) = duplicate else { continue };
+
+        let first = clean(titles.get(duplicate.index).unwrap_or_default());
+        let second = clean(titles.get(column.index).unwrap_or_default());
+        let problem = if first == second {
+            format!("there are two columns named `{first}`")
+        } else {
+            format!("the columns `{first}` and `{second}` have the same meaning")
+        };
+        bail!("{problem}. Rename or delete one");
+    }
+    Ok(())
+}
+
+/// Returns a note if an unknown title resembles that of a column which the table lacks.
+fn typo_note(title: &str, recognized: &[Column]) -> Option<String> {
+    let mut missing_titles = Vec::new();
+    for (field, spellings) in SPELLINGS {
+        if recognized.iter().all(|column| column.field != field) {
+            missing_titles.push(spellings[0].to_owned());
+        }
+    }
+
+    let suggestions = suggest::nearest(&fuzzy_key(title), &missing_titles);
+    let suggestion = suggestions.first()?;
+    let suggestion = if suggestion == "extradays" { "extra days" } else { suggestion };
+    Some(format!("ignoring the unknown column `{}`; did you mean `{suggestion}`?", clean(title)))
 }

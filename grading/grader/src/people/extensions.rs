@@ -40,11 +40,30 @@ pub enum Length {
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Meaning {
+    /// An extension in days.
     Days,
+    /// An extension in hours.
     Hours,
+    /// An extended deadline.
     Date,
+    /// The student's own number of late days.
     Budget,
+    /// Late days in addition to the course's.
     ExtraBudget,
+}
+
+/// What a word in a title means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Word {
+    Extension,
+    Extra,
+    Deadline,
+    Day,
+    Hour,
+    Late,
+    Budget,
+    /// A word that may occur in a title, but says nothing by itself.
+    Filler,
 }
 
 /// A column that is read.
@@ -83,20 +102,20 @@ const KEYWORD_PREFIXES: [&str; 14] = [
     "verlanger",
     "excuse",
 ];
-/// The words that a title may consist of, with the words by which its meaning is recognized.
-const VOCABULARY: [(&str, &[&str]); 8] = [
+/// The words that a title may consist of, by their meaning.
+const VOCABULARY: [(Word, &[&str]); 8] = [
     (
-        "extension",
+        Word::Extension,
         &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"],
     ),
-    ("extra", &["extra", "additional", "bonus"]),
-    ("deadline", &["deadline", "due", "frist"]),
-    ("day", &["days", "day", "tage"]),
-    ("hour", &["hours", "hour", "hrs", "stunden"]),
-    ("late", &["late", "grace"]),
-    ("budget", &["budget", "slip", "free", "allowed", "allowance"]),
+    (Word::Extra, &["extra", "additional", "bonus"]),
+    (Word::Deadline, &["deadline", "due", "frist"]),
+    (Word::Day, &["days", "day", "tage"]),
+    (Word::Hour, &["hours", "hour", "hrs", "stunden"]),
+    (Word::Late, &["late", "grace"]),
+    (Word::Budget, &["budget", "slip", "free", "allowed", "allowance"]),
     (
-        "",
+        Word::Filler,
         &[
             "individual",
             "until",
@@ -117,74 +136,102 @@ const VOCABULARY: [(&str, &[&str]); 8] = [
     ),
 ];
 
-/// Splits a title without spaces and punctuation into the lab that it names and the rest.
-fn split_scope(key: &str) -> (String, Vec<String>) {
-    let Some((before, rest)) = key.split_once("lab") else {
-        return (String::new(), vec![key.to_owned()]);
-    };
-    let (number, after) =
-        rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit()).unwrap_or(rest.len()));
-    // The letter after the number names a part, unless it begins the next word.
-    let suffix_len = usize::from(
-        words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()),
-    );
-    (
-        format!("lab{number}{}", &after[..suffix_len]),
-        vec![before.to_owned(), after[suffix_len..].to_owned()],
-    )
+/// A title that consists only of known words and the name of a lab.
+struct Title {
+    /// The lab or part that it names; empty if none.
+    scope: String,
+    words: Vec<Word>,
 }
 
-/// Returns the kinds of the words that a text consists of.
-fn words(text: &str) -> Option<Vec<&'static str>> {
-    let mut spellings =
-        VOCABULARY.iter().flat_map(|(kind, words)| words.iter().map(move |word| (*kind, *word)));
+impl Title {
+    /// Parses a title without spaces and punctuation; `None` if it has an unknown word.
+    fn parse(key: &str) -> Option<Title> {
+        const MAX_TITLE_BYTES: usize = 80;
+        if key.len() > MAX_TITLE_BYTES {
+            return None;
+        }
+        let Some((before, rest)) = key.split_once("lab") else {
+            return Some(Title { scope: String::new(), words: split_words(key)? });
+        };
+
+        // A letter after the lab's number names a part, unless it begins the next word.
+        let mut after = rest.trim_start_matches(|ch: char| ch.is_ascii_digit());
+        if split_words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()) {
+            after = &after[1..];
+        }
+        let scope = format!("lab{}", &rest[..rest.len() - after.len()]);
+        Some(Title { scope, words: [split_words(before)?, split_words(after)?].concat() })
+    }
+
+    fn has(&self, word: Word) -> bool {
+        self.words.contains(&word)
+    }
+}
+
+/// Splits a text without spaces into words of the [`VOCABULARY`]; `None` if that is impossible.
+fn split_words(text: &str) -> Option<Vec<Word>> {
     if text.is_empty() {
         return Some(Vec::new());
     }
-    spellings.find_map(|(kind, word)| {
-        let rest = words(text.strip_prefix(word)?)?;
-        Some([vec![kind], rest].concat())
-    })
-}
-
-/// Returns the lab that a title names, and the kinds of its words; `None` if one is unknown.
-fn split_title(key: &str) -> Option<(String, Vec<&'static str>)> {
-    const MAX_TITLE_BYTES: usize = 80;
-    if key.len() > MAX_TITLE_BYTES {
-        return None;
+    for (word, spellings) in VOCABULARY {
+        for spelling in spellings {
+            if let Some(rest) = text.strip_prefix(spelling)
+                && let Some(mut words) = split_words(rest)
+            {
+                words.insert(0, word);
+                return Some(words);
+            }
+        }
     }
-    let (scope, texts) = split_scope(key);
-    let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?;
-    Some((scope, kinds.concat()))
+    None
 }
 
-/// Returns the lab that a title names, and what the column holds.
+/// Returns the lab that a title names, and what the column holds. `has_budget` is whether the
+/// course gives students late days.
 fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     let key = fuzzy_key(title);
-    let (scope, kinds) = split_title(&key)?;
-    let has_kind = |kind| kinds.contains(&kind);
-    // `days late` and `lab2 late days` may just as well say how late a student was.
-    let is_late_days = scope.is_empty() && kinds.windows(2).any(|pair| pair == ["late", "day"]);
-    let is_budget =
-        scope.is_empty() && has_kind("day") && (has_kind("budget") || (is_late_days && has_budget));
-    let is_more = has_kind("extension") || has_kind("extra");
+    let title = Title::parse(&key)?;
+    if title.scope == "lab" {
+        // The lab's number is missing.
+        return None;
+    }
+
+    // Only `late days` without a lab is a budget. `days late` and `lab2 late days` may just as well
+    // say how late a student was.
+    let is_for_term = title.scope.is_empty();
+    let is_late_days =
+        is_for_term && title.words.windows(2).any(|pair| pair == [Word::Late, Word::Day]);
+    let is_extension = title.has(Word::Extension);
+    let is_budget = is_for_term
+        && !is_extension
+        && title.has(Word::Day)
+        && (title.has(Word::Budget) || (is_late_days && has_budget));
+
     // Without a unit or the word `extension`, `extra` may be extra credit, and `date` anything.
-    let is_date = has_kind("deadline")
-        || (has_kind("extension") && ["date", "until"].iter().any(|word| key.contains(word)));
-    let meaning = match () {
-        () if scope == "lab" => return None,
-        () if is_budget && !has_kind("extension") && has_kind("extra") => Meaning::ExtraBudget,
-        () if is_budget && !has_kind("extension") => Meaning::Budget,
-        () if is_more && has_kind("hour") => Meaning::Hours,
-        () if is_more && has_kind("day") => Meaning::Days,
-        () if is_date && !has_kind("late") => Meaning::Date,
-        // Without a budget in the rubric, `late days` are days that are not late.
-        () if has_kind("extension") || is_late_days => Meaning::Days,
-        () => return None,
+    let is_more_time = is_extension || title.has(Word::Extra);
+    let is_date = title.has(Word::Deadline)
+        || (is_extension && (key.contains("date") || key.contains("until")));
+
+    let meaning = if is_budget && title.has(Word::Extra) {
+        Meaning::ExtraBudget
+    } else if is_budget {
+        Meaning::Budget
+    } else if is_more_time && title.has(Word::Hour) {
+        Meaning::Hours
+    } else if is_more_time && title.has(Word::Day) {
+        Meaning::Days
+    } else if is_date && !title.has(Word::Late) {
+        Meaning::Date
+    } else if is_extension || is_late_days {
+        // In a course without a budget, a student's `late days` are an extension.
+        Meaning::Days
+    } else {
+        return None;
     };
-    Some((scope, meaning))
+    Some((title.scope, meaning))
 }
 
+/// Returns whether this module or [`standing`] reads a column with this title.
 pub(super) fn is_about_deadlines(title: &str) -> bool {
     interpret(title, false).is_some() || standing::is_read(title)
 }
@@ -193,8 +240,8 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
 fn looks_relevant(title: &str) -> bool {
     // `Lab 2 date` may be one, but neither `Lab 2 total` nor `date of birth`.
     let key = fuzzy_key(title);
-    if let Some((_, kinds)) = split_title(&key)
-        && (kinds.iter().any(|kind| !kind.is_empty()) || key.contains("date"))
+    if let Some(Title { words, .. }) = Title::parse(&key)
+        && (words.iter().any(|word| *word != Word::Filler) || key.contains("date"))
     {
         return true;
     }
@@ -214,48 +261,45 @@ impl DeadlineColumns {
         rows: &[StringRecord],
         rubric: &Rubric,
     ) -> anyhow::Result<DeadlineColumns> {
-        let zone = rubric.time_zone();
-        let course_budget = rubric.late_days.unwrap_or(0);
-        let mut columns = DeadlineColumns {
-            titles: titles.clone(),
-            columns: Vec::new(),
-            zone,
-            order: None,
-            course_budget,
-            notes: Vec::new(),
-        };
-
+        let mut columns: Vec<Column> = Vec::new();
+        let mut notes = Vec::new();
         for (index, title) in titles.iter().map(clean).enumerate() {
-            let column = interpret(&title, rubric.late_days.is_some())
-                .map(|(scope, meaning)| Column { index, title: title.clone(), scope, meaning });
-            match column {
-                Some(column) => {
-                    let is_same = |other: &&Column| {
-                        other.scope == column.scope && other.meaning == column.meaning
-                    };
-                    if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same)
-                    {
-                        bail!(
-                            "the columns `{other}` and `{title}` have the same meaning. Rename or \
-                             delete one"
-                        );
-                    }
-                    columns.notes.push(column.describe(rubric));
-                    columns.columns.push(column);
+            let Some((scope, meaning)) = interpret(&title, rubric.late_days.is_some()) else {
+                if looks_relevant(&title) && !standing::is_read(&title) {
+                    notes.push(format!(
+                        "the column `{title}` is not used. For extensions, name it `extra days`, \
+                         `lab2 extension (hours)` or `lab2 deadline`, and enter numbers or dates"
+                    ));
                 }
-                None if looks_relevant(&title) && !standing::is_read(&title) => columns.notes.push(format!(
-                    "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 \
-                     extension (hours)` or `lab2 deadline`, and enter numbers or dates"
-                )),
-                None => {}
+                continue;
+            };
+
+            let duplicate =
+                columns.iter().find(|other| other.scope == scope && other.meaning == meaning);
+            if let Some(Column { title: other, .. }) = duplicate {
+                bail!(
+                    "the columns `{other}` and `{title}` have the same meaning. Rename or delete \
+                     one"
+                );
             }
+            let column = Column { index, title, scope, meaning };
+            notes.push(column.describe(rubric));
+            columns.push(column);
         }
 
-        let cells = rows
-            .iter()
-            .flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));
-        columns.order = dates::Order::shown_by(cells);
-        Ok(columns)
+        // Infer from all cells whether dates have the day or the month first.
+        let cells =
+            rows.iter().flat_map(|row| columns.iter().filter_map(|column| row.get(column.index)));
+        let order = dates::Order::shown_by(cells);
+
+        Ok(DeadlineColumns {
+            titles: titles.clone(),
+            columns,
+            zone: rubric.time_zone(),
+            order,
+            course_budget: rubric.late_days.unwrap_or(0),
+            notes,
+        })
     }
 
     /// Gives a person the extensions, the budget, the excuses and the teams in their row.
@@ -300,15 +344,24 @@ impl DeadlineColumns {
 
     /// Reads a cell. Its own unit takes precedence over the column's.
     fn length(&self, meaning: Meaning, cell: &str) -> anyhow::Result<Length> {
+        const MAX_HOURS: f64 = 366.0 * 24.0;
         let lower = deunicode::deunicode(cell).to_lowercase();
-        let hours_text =
-            ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
         let is_number = !lower.ends_with(char::is_alphabetic);
-        let hours = hours_text.or((meaning == Meaning::Hours && is_number).then_some(&lower));
-        let hours = hours.and_then(|number| number.trim().replace(',', ".").parse().ok());
-        if let Some(hours) = hours.filter(|hours| (0.0..=366.0 * 24.0).contains(hours)) {
+
+        // Try hours, if the cell or the column says so.
+        let mut hours_text =
+            ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
+        if meaning == Meaning::Hours && is_number {
+            hours_text = Some(&lower);
+        }
+        if let Some(text) = hours_text
+            && let Ok(hours) = text.trim().replace(',', ".").parse::<f64>()
+            && (0.0..=MAX_HOURS).contains(&hours)
+        {
             return Ok(Length::Hours(hours));
         }
+
+        // Try days, and then a date. If both fail, report the error that fits the column.
         match (parse_days(cell), dates::parse_cell(cell, &self.zone, self.order)) {
             (Ok(days), _) if meaning == Meaning::Days || !is_number => Ok(Length::Days(days)),
             (_, Ok(ParsedDate::Day(date))) => Ok(Length::UntilDay(date)),
@@ -350,6 +403,7 @@ impl Column {
     }
 }
 
+/// Returns whether a scope includes a part: if it is empty, the part itself, or the part's lab.
 pub(super) fn covers(scope: &str, part: &str) -> bool {
     scope.is_empty() || scope == part || scope == lab(part)
 }

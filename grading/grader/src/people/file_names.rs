@@ -33,11 +33,12 @@ fn slug(name: &str) -> String {
     let mut slug = String::new();
     for ch in name.nfc() {
         let is_latin = matches!(ch, '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}');
-        match deunicode::deunicode_char(ch).filter(|_| is_latin) {
-            Some(plain) => slug.push_str(plain),
-            None if ch.is_ascii_alphanumeric() || ch == '_' => slug.push(ch),
-            None if slug.ends_with('-') => {}
-            None => slug.push('-'),
+        if is_latin && let Some(plain) = deunicode::deunicode_char(ch) {
+            slug.push_str(plain);
+        } else if ch.is_ascii_alphanumeric() || ch == '_' {
+            slug.push(ch);
+        } else if !slug.ends_with('-') {
+            slug.push('-');
         }
     }
     slug.trim_matches('-').to_lowercase()

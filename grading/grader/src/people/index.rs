@@ -11,6 +11,13 @@ type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
 type PeopleByWord = BTreeMap<String, People>;
 
+/// People and groups, by the names that one platform gives to their files.
+struct FileNames {
+    platform: Platform,
+    names: PeopleByWord,
+    groups: PeopleByWord,
+}
+
 /// An index of people by all of their identifiers.
 #[derive(Default)]
 pub(crate) struct Index {
@@ -23,7 +30,7 @@ pub(crate) struct Index {
     names: PeopleByWord,
     groups: PeopleByWord,
     /// By names and groups, as each platform writes them in file names.
-    by_platform: Vec<(Platform, PeopleByWord, PeopleByWord)>,
+    by_platform: Vec<FileNames>,
     /// By a simplified form, to find similar names, logins and numbers.
     similar: PeopleByWord,
 }
@@ -71,13 +78,16 @@ impl Index {
     /// Resolves a word typed by an instructor, trying it first as an ID, then as a person's name,
     /// then as a group name.
     pub(crate) fn resolve_name(&self, word: &str) -> People {
-        let find_by_name =
-            || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
         let people = self
             .resolve_id(word)
-            .or_else(find_by_name)
+            .or_else(|| self.by_name(word))
             .or_else(|| self.groups.get(&normalize(word)));
         people.cloned().unwrap_or_default()
+    }
+
+    /// Returns the people with this name, which may have the form `Last, First`.
+    fn by_name(&self, name: &str) -> Option<&People> {
+        name_forms(name).iter().find_map(|form| self.names.get(&normalize(form)))
     }
 
     /// Returns the owners of a submission with this name on this platform: nobody, one person, or a
@@ -86,38 +96,51 @@ impl Index {
     /// # Errors
     /// Returns the candidates if the owner is ambiguous and only the instructor can decide.
     pub(crate) fn find(&self, platform: Platform, identity: &Identity) -> Result<People, People> {
-        let Some((_, names, groups)) = self.by_platform.iter().find(|(key, ..)| *key == platform)
+        let Some(file_names) = self.by_platform.iter().find(|names| names.platform == platform)
         else {
             return Ok(People::new());
         };
-        let find_person = |word: &String| {
-            let find_by_name =
-                || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
-            let people =
-                self.by_id(word).or_else(find_by_name).or_else(|| names.get(&normalize(word)));
-            // Blackboard puts the assignment's name before the login, which may itself contain `_`.
-            let may_have_prefix = platform == Platform::Blackboard;
-            people.cloned().or_else(|| self.by_login_suffix(word).filter(|_| may_have_prefix))
-        };
-        let candidates: Vec<People> = identity.identifiers.iter().filter_map(find_person).collect();
-        let Some(first) = candidates.first() else {
-            let group = |word: &String| {
-                self.groups.get(&normalize(word)).or_else(|| groups.get(&normalize(word)))
-            };
-            return match identity.identifiers.iter().find_map(group) {
-                Some(people) if self.groups.values().any(|group| group == people) => {
-                    Ok(people.clone())
-                }
-                Some(candidates) => Err(candidates.clone()),
-                None => self.similar(identity),
-            };
-        };
+
+        // Look up each identifier as a person's. If none is known, the name may be a group's.
+        let identifiers = identity.identifiers.iter();
+        let candidates: Vec<People> =
+            identifiers.filter_map(|word| self.find_person(file_names, word)).collect();
+        let Some(first) = candidates.first() else { return self.find_group(file_names, identity) };
+
+        // The known identifiers must agree on exactly one person.
         let common = candidates.iter().fold(first.clone(), |common, next| &common & next);
         match common.len() {
             1 => Ok(common),
             0 => Err(candidates.into_iter().flatten().collect()),
             _ => Err(common),
         }
+    }
+
+    /// Returns the people to whom one identifier in a file name may refer.
+    fn find_person(&self, file_names: &FileNames, word: &str) -> Option<People> {
+        let people = self
+            .by_id(word)
+            .or_else(|| self.by_name(word))
+            .or_else(|| file_names.names.get(&normalize(word)));
+
+        // Blackboard puts the assignment's name before the login, which may itself contain `_`.
+        if people.is_none() && file_names.platform == Platform::Blackboard {
+            return self.by_login_suffix(word);
+        }
+        people.cloned()
+    }
+
+    /// Like [`Index::find`], for a name that is not a person's.
+    fn find_group(&self, file_names: &FileNames, identity: &Identity) -> Result<People, People> {
+        for word in &identity.identifiers {
+            let word = normalize(word);
+            if let Some(people) = self.groups.get(&word).or(file_names.groups.get(&word)) {
+                // A platform may give several groups the same file name.
+                let is_one_group = self.groups.values().any(|group| group == people);
+                return if is_one_group { Ok(people.clone()) } else { Err(people.clone()) };
+            }
+        }
+        self.similar(identity)
     }
 
     /// Returns people with similar names as candidates. A similar name is never enough to assign a
@@ -138,20 +161,28 @@ impl Index {
     /// Returns the people whose login is a suffix of a word, as in `lab2-alice`. If both `brown`
     /// and `a_brown` match, the longer one wins.
     fn by_login_suffix(&self, word: &str) -> Option<People> {
-        let shortest =
-            self.login_prefixes(word).into_iter().min_by_key(|(before, _)| before.len())?;
-        Some(shortest.1.clone())
+        let matches = self.login_prefixes(word).into_iter();
+        let (_, people) = matches.min_by_key(|(prefix, _)| prefix.len())?;
+        Some(people.clone())
     }
 
-    /// Returns the text before each login that is a suffix of a word.
+    /// Finds each login that ends a word after a separator. Returns the text before it, and the
+    /// people with that login.
     fn login_prefixes(&self, word: &str) -> Vec<(String, &People)> {
+        /// A shorter login would match by coincidence.
+        const MIN_LOGIN_BYTES: usize = 3;
+
         let word = normalize(word);
-        let before = |login: &String| {
-            let before = word.strip_suffix(login.as_str()).filter(|_| login.len() > 2)?;
-            before.ends_with(['-', '_', ' ']).then(|| before.to_owned())
-        };
-        let logins = self.ids.iter().chain(&self.logins);
-        logins.filter_map(|entry| Some((before(entry.0)?, entry.1))).collect()
+        let mut prefixes = Vec::new();
+        for (login, people) in self.ids.iter().chain(&self.logins) {
+            if login.len() >= MIN_LOGIN_BYTES
+                && let Some(prefix) = word.strip_suffix(login.as_str())
+                && prefix.ends_with(['-', '_', ' '])
+            {
+                prefixes.push((prefix.to_owned(), people));
+            }
+        }
+        prefixes
     }
 
     /// Returns the prefix that precedes the login in several submission names, for example `lab2-`.
@@ -170,7 +201,7 @@ impl Index {
             }
         }
         let (before, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        (count > 1).then_some(before)
+        if count > 1 { Some(before) } else { None }
     }
 }
 
@@ -181,31 +212,27 @@ fn add(map: &mut PeopleByWord, word: String, index: usize) {
 }
 
 /// Indexes people and groups by the names that a platform gives to their files.
-fn index_file_names(
-    platform: Platform,
-    people: &[Person],
-) -> (Platform, PeopleByWord, PeopleByWord) {
+fn index_file_names(platform: Platform, people: &[Person]) -> FileNames {
+    // On these platforms each site chooses the order of first and last names.
+    let has_any_order =
+        matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
+
     let mut names = PeopleByWord::new();
     let mut groups = PeopleByWord::new();
     for (index, person) in people.iter().enumerate() {
-        // On these platforms each site chooses the order of first and last names.
-        let is_ordered =
-            matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
-        for name in if is_ordered { name_rotations(&person.name) } else { name_forms(&person.name) }
-        {
+        let forms =
+            if has_any_order { name_rotations(&person.name) } else { name_forms(&person.name) };
+        for name in forms {
             // Moodle prefixes each member's name with the team name.
             if platform == Platform::Moodle && !person.group.is_empty() {
-                add(
-                    &mut names,
-                    file_name_form(platform, &format!("{}-{name}", person.group)),
-                    index,
-                );
+                let with_team = format!("{}-{name}", person.group);
+                add(&mut names, file_name_form(platform, &with_team), index);
             }
             add(&mut names, file_name_form(platform, &name), index);
         }
         add(&mut groups, file_name_form(platform, &person.group), index);
     }
-    (platform, names, groups)
+    FileNames { platform, names, groups }
 }
 
 /// Returns a name as written and, if it has the form `Last, First`, also as `First Last`.

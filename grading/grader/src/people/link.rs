@@ -4,7 +4,7 @@ use super::index::Index;
 use super::{ClassList, Person};
 use crate::intake::{Identity, Platform, Submission};
 use crate::naming::normalize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The result of matching students to submissions.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,69 +33,96 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let Some(roster) = roster else { return link_without_list(submissions) };
     let index = Index::new(&roster.people);
     let mut matches = MatchedClass::default();
-    // The flag is true if the student submitted it personally, and false if another group member
-    // did.
-    let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
+
+    // Find who submitted what, and which of their groups share submissions.
     let submitters = owners(&index, roster, submissions, &mut matches.notes);
     let groups: Vec<String> = roster.people.iter().map(|person| normalize(&person.group)).collect();
     let uncertain_teams = find_uncertain_teams(&groups, &submitters, roster, &mut matches.notes);
+
+    // A submission is a candidate for its submitters and for the other members of their teams.
+    let mut candidates: Vec<Vec<Candidate<'_>>> = vec![Vec::new(); roster.people.len()];
     for (submission, submitters) in submissions.iter().zip(submitters) {
         if submitters.is_empty() {
             matches.unmatched.push(submission.id.clone());
         }
-        let mut owners = submitters.clone();
-        let owner_groups: BTreeSet<&String> = owners.iter().map(|index| &groups[*index]).collect();
-        let is_shared = |group: &String| {
-            !group.is_empty() && owner_groups.contains(group) && !uncertain_teams.contains(group)
-        };
-        owners.extend((0..groups.len()).filter(|index| is_shared(&groups[*index])));
-        for owner in owners {
-            by_person.entry(owner).or_default().push((submission, submitters.contains(&owner)));
-        }
-    }
-    let mut reported = BTreeSet::new();
-    for (index, person) in roster.people.iter().enumerate() {
-        let mut candidates = by_person.remove(&index).unwrap_or_default();
-        candidates.sort_by_key(|(submission, _)| {
-            (submission.submitted_at, submission.number, &submission.id)
-        });
-        let mut last = candidates.pop();
-        if let (Some((newest, _)), false) = (last, candidates.is_empty()) {
-            let others: Vec<&str> =
-                candidates.iter().map(|(submission, _)| submission.id.as_str()).collect();
-            let is_earlier = |(submission, _): &(&Submission, bool)| match (
-                submission.submitted_at,
-                newest.submitted_at,
-            ) {
-                (Some(time), Some(newest)) => time < newest,
-                _ => 0 < submission.number && submission.number < newest.number,
-            };
-            let id = &newest.id;
-            let reason = if candidates.iter().all(is_earlier) {
-                format!("{id} was submitted last, so it counts")
-            } else {
-                let own_submission = last
-                    .into_iter()
-                    .chain(candidates.iter().rev().copied())
-                    .find(|(_, is_own)| *is_own);
-                last = own_submission.or(last);
-                format!(
-                    "it is unclear which was submitted last. Students who submitted are graded on \
-                     their own submission, and the rest on {id}"
-                )
-            };
-            let message = format!(
-                "{} and {id} belong to the same student or group: {reason}.",
-                others.join(", ")
-            );
-            // One note is enough for a whole group.
-            if reported.insert(message.clone()) {
-                matches.notes.push(message);
+        let mut teams: BTreeSet<&String> = submitters.iter().map(|index| &groups[*index]).collect();
+        teams.retain(|group| !group.is_empty() && !uncertain_teams.contains(*group));
+        for (person, group) in groups.iter().enumerate() {
+            let is_own = submitters.contains(&person);
+            if is_own || teams.contains(group) {
+                candidates[person].push(Candidate { submission, is_own });
             }
         }
-        let last = last.map(|(last, _)| last.id.clone());
-        matches.people.push(MatchedStudent { person: person.clone(), submission: last });
     }
+
+    // Choose one submission for each student.
+    for (person, candidates) in roster.people.iter().zip(candidates) {
+        let submission = choose(candidates, &mut matches.notes).map(|chosen| chosen.id.clone());
+        matches.people.push(MatchedStudent { person: person.clone(), submission });
+    }
+
+    add_unmatched_notes(&mut matches);
+    matches
+}
+
+/// A submission that may count for a student.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    submission: &'a Submission,
+    /// Whether the student submitted it personally, as opposed to another member of their team.
+    is_own: bool,
+}
+
+/// Returns the submission that counts for a student. If there are several, adds a note.
+fn choose<'a>(
+    mut candidates: Vec<Candidate<'a>>,
+    notes: &mut Vec<String>,
+) -> Option<&'a Submission> {
+    candidates.sort_by_key(|candidate| {
+        let submission = candidate.submission;
+        (submission.submitted_at, submission.number, &submission.id)
+    });
+    let (last, others) = candidates.split_last()?;
+    let newest = last.submission;
+    if others.is_empty() {
+        return Some(newest);
+    }
+
+    // The newest counts if the order is certain. Otherwise, prefer the student's own.
+    let id = &newest.id;
+    let mut chosen = newest;
+    let reason = if others.iter().all(|other| is_known_earlier(other.submission, newest)) {
+        format!("{id} was submitted last, so it counts")
+    } else {
+        if let Some(own) = candidates.iter().rfind(|candidate| candidate.is_own) {
+            chosen = own.submission;
+        }
+        format!(
+            "it is unclear which was submitted last. Students who submitted are graded on their \
+             own submission, and the rest on {id}"
+        )
+    };
+
+    // One note is enough for a whole group.
+    let other_ids: Vec<&str> = others.iter().map(|other| other.submission.id.as_str()).collect();
+    let note =
+        format!("{} and {id} belong to the same student or group: {reason}.", other_ids.join(", "));
+    if !notes.contains(&note) {
+        notes.push(note);
+    }
+    Some(chosen)
+}
+
+/// Returns whether the times, or else the platform's numbers, show that a submission came first.
+fn is_known_earlier(submission: &Submission, newest: &Submission) -> bool {
+    match (submission.submitted_at, newest.submitted_at) {
+        (Some(time), Some(newest_time)) => time < newest_time,
+        _ => 0 < submission.number && submission.number < newest.number,
+    }
+}
+
+/// Names the students without a submission, and the submissions without a student.
+fn add_unmatched_notes(matches: &mut MatchedClass) {
     let without_submission: Vec<String> = matches
         .people
         .iter()
@@ -111,7 +138,6 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
             matches.unmatched.join(", ")
         ));
     }
-    matches
 }
 
 /// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab
@@ -127,10 +153,15 @@ fn find_uncertain_teams(
     /// submissions.
     const MAX_TEAM_MEMBERS: usize = 10;
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
+    if roster.teams_known {
+        return BTreeSet::new();
+    }
+
     let mut uncertain_teams = BTreeSet::new();
     let distinct_groups: BTreeSet<&String> =
         groups.iter().filter(|group| !group.is_empty()).collect();
-    for group in distinct_groups.into_iter().filter(|_| !roster.teams_known) {
+    for group in distinct_groups {
+        // Count the members who are the only submitter of some submission.
         let members: Vec<usize> =
             (0..groups.len()).filter(|index| groups[*index] == *group).collect();
         let separate_count = members
@@ -161,41 +192,15 @@ fn owners(
     submissions: &[Submission],
     notes: &mut Vec<String>,
 ) -> Vec<BTreeSet<usize>> {
-    let full_name_of = |submission: &Submission| {
-        let has_prefix = matches!(
-            submission.platform,
-            Platform::Plain | Platform::GitHub | Platform::Blackboard
-        );
-        submission
-            .submitters
-            .first()
-            .and_then(|identity| identity.identifiers.last())
-            .filter(|_| has_prefix)
-            .cloned()
-    };
-    let names: Vec<String> = submissions.iter().filter_map(full_name_of).collect();
-    let prefix = index.common_prefix(names.iter());
-    let match_after_prefix = |submission: &Submission| {
-        let login =
-            normalize(&full_name_of(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
-        index.by_id(&login).filter(|people| people.len() == 1).cloned()
-    };
+    let prefix = index.common_prefix(submissions.iter().filter_map(prefixed_name));
     let mut all_owners = Vec::new();
     for submission in submissions {
         let mut owners = BTreeSet::new();
         for identity in &submission.submitters {
-            let people = index.find(submission.platform, identity).and_then(|people| {
-                // A number in a student-chosen file name is trusted only if the preceding name
-                // belongs to the same person.
-                let name = Identity {
-                    identifiers: identity.identifiers.iter().take(1).cloned().collect(),
-                };
-                let is_known = !submission.may_be_forged
-                    || index.find(submission.platform, &name).as_ref() == Ok(&people);
-                if is_known { Ok(people) } else { Err(people) }
+            // If the identity is ambiguous, try the login after the prefix that the names share.
+            let people = find_submitter(index, submission, identity).or_else(|candidates| {
+                find_after_prefix(index, submission, prefix.as_deref()).ok_or(candidates)
             });
-            let people =
-                people.or_else(|candidates| match_after_prefix(submission).ok_or(candidates));
             match people {
                 Ok(people) => owners.extend(people),
                 Err(candidates) => {
@@ -215,8 +220,48 @@ fn owners(
         }
         all_owners.push(owners);
     }
+
     unassign_namesakes(index, roster, submissions, &mut all_owners, notes);
     all_owners
+}
+
+/// Like [`Index::find`], but a number that may be part of a student-chosen file name is trusted
+/// only if the name before it belongs to the same person.
+fn find_submitter(
+    index: &Index,
+    submission: &Submission,
+    identity: &Identity,
+) -> Result<BTreeSet<usize>, BTreeSet<usize>> {
+    let people = index.find(submission.platform, identity)?;
+    if submission.may_be_forged {
+        let name = Identity { identifiers: identity.identifiers.iter().take(1).cloned().collect() };
+        if index.find(submission.platform, &name).as_ref() != Ok(&people) {
+            return Err(people);
+        }
+    }
+    Ok(people)
+}
+
+/// Returns a submission's name if it may be an assignment's name followed by a login, as in
+/// `lab2-alice`.
+fn prefixed_name(submission: &Submission) -> Option<&String> {
+    match submission.platform {
+        Platform::Plain | Platform::GitHub | Platform::Blackboard => {
+            submission.submitters.first()?.identifiers.last()
+        }
+        _ => None,
+    }
+}
+
+/// Returns the only person whose login follows `prefix` in a submission's name.
+fn find_after_prefix(
+    index: &Index,
+    submission: &Submission,
+    prefix: Option<&str>,
+) -> Option<BTreeSet<usize>> {
+    let name = normalize(prefixed_name(submission)?);
+    let login = name.strip_prefix(prefix?)?;
+    index.by_id(login).filter(|people| people.len() == 1).cloned()
 }
 
 /// Unassigns submissions whose owner is ambiguous because two people share a name. Platforms tell
@@ -273,45 +318,46 @@ fn platform_number(submission: &Submission) -> Option<&str> {
     }
 }
 
+/// Returns a class that consists of the submitters.
 fn link_without_list(submissions: &[Submission]) -> MatchedClass {
-    let people = submissions.iter().flat_map(|submission| {
-        let to_member = |(number, identity): (usize, &Identity)| {
-            let word = |predicate: fn(&&String) -> bool| {
-                identity.identifiers.iter().find(predicate).cloned().unwrap_or_default()
-            };
-            let email = word(|word| word.contains('@'));
-            let name = word(|word| word.contains(' '));
-            // The submission's ID is derived from the first member of a group.
-            let alternative_id = email
-                .split('@')
-                .next()
-                .filter(|login| !login.is_empty())
-                .unwrap_or(&name)
-                .to_owned();
-            let is_free = !alternative_id.is_empty()
-                && submissions.iter().all(|submission| submission.id != alternative_id);
-            let id = match number {
-                0 => submission.id.clone(),
-                _ if is_free => alternative_id,
-                _ => format!("{}-{}", submission.id, number + 1),
-            };
-            // Canvas uses the same number in its gradebook. Moodle's number is only valid for this
-            // assignment.
-            let numbers = identity.identifiers.iter().skip(1);
-            let is_known = submission.platform == Platform::Canvas && !submission.may_be_forged;
-            let numbers = numbers.filter(|_| is_known);
-            MatchedStudent {
-                person: Person {
-                    id,
-                    name,
-                    email,
-                    other_ids: numbers.cloned().collect(),
-                    ..Person::default()
-                },
-                submission: Some(submission.id.clone()),
-            }
-        };
-        submission.submitters.iter().enumerate().map(to_member)
-    });
-    MatchedClass { people: people.collect(), ..MatchedClass::default() }
+    let mut people = Vec::new();
+    for submission in submissions {
+        for (position, identity) in submission.submitters.iter().enumerate() {
+            let person = unlisted_person(submission, position, identity, submissions);
+            people.push(MatchedStudent { person, submission: Some(submission.id.clone()) });
+        }
+    }
+    MatchedClass { people, ..MatchedClass::default() }
+}
+
+/// Describes the submitter at `position` with what the platform reports about them.
+fn unlisted_person(
+    submission: &Submission,
+    position: usize,
+    identity: &Identity,
+    class: &[Submission],
+) -> Person {
+    let words = &identity.identifiers;
+    let email = words.iter().find(|word| word.contains('@')).cloned().unwrap_or_default();
+    let name = words.iter().find(|word| word.contains(' ')).cloned().unwrap_or_default();
+
+    // The first member of a group has the submission's ID. The others are known by their login or
+    // name, unless that is another submission's ID.
+    let login = email.split('@').next().unwrap_or_default();
+    let own_id = if login.is_empty() { name.as_str() } else { login };
+    let id = if position == 0 {
+        submission.id.clone()
+    } else if !own_id.is_empty() && class.iter().all(|other| other.id != own_id) {
+        own_id.to_owned()
+    } else {
+        format!("{}-{}", submission.id, position + 1)
+    };
+
+    // Keep Canvas's number, which its gradebook uses too. Moodle's is only valid for this
+    // assignment.
+    let mut other_ids = Vec::new();
+    if submission.platform == Platform::Canvas && !submission.may_be_forged {
+        other_ids.extend(words.iter().skip(1).cloned());
+    }
+    Person { id, name, email, other_ids, ..Person::default() }
 }

@@ -48,9 +48,11 @@ pub(super) fn is_student(role: &str) -> Option<bool> {
         role.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
     let has_any_role =
         |known_roles: &[&str]| roles.iter().any(|role| known_roles.contains(&role.as_str()));
-    match () {
-        () if roles.is_empty() || has_any_role(&STUDENT_ROLES) => Some(true),
-        () if has_any_role(&STAFF_ROLES) => Some(false),
-        () => None,
+    if roles.is_empty() || has_any_role(&STUDENT_ROLES) {
+        Some(true)
+    } else if has_any_role(&STAFF_ROLES) {
+        Some(false)
+    } else {
+        None
     }
 }

@@ -46,7 +46,7 @@ impl Standing {
     /// Returns a sentence that names the excused labs, if there are any.
     pub(crate) fn excuse(&self) -> Option<String> {
         let labs = Vec::from_iter(self.excused.clone()).join(", ");
-        (!labs.is_empty()).then(|| format!("Excused from {labs}."))
+        if labs.is_empty() { None } else { Some(format!("Excused from {labs}.")) }
     }
 
     /// Returns the team for a part, if a column names it. A part's column overrides its lab's.
@@ -102,7 +102,8 @@ fn team_scope(title: &str) -> Option<String> {
 fn lab_or_part(key: &str) -> Option<String> {
     let rest = key.strip_prefix("lab")?;
     let letters = rest.trim_start_matches(|ch: char| ch.is_ascii_digit());
-    (letters.len() < rest.len() && letters.len() <= 1).then(|| key.to_owned())
+    let has_number = letters.len() < rest.len();
+    if has_number && letters.len() <= 1 { Some(key.to_owned()) } else { None }
 }
 
 impl ClassList {

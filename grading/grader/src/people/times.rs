@@ -62,45 +62,47 @@ impl Times {
         let column =
             column.context(" has no column with the times. Name that column `submission time`")?;
         let order = dates::Order::shown_by(table.rows.iter().filter_map(|row| row.get(column)));
+
         let mut times = Times::default();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
-            let cell = cells::clean(row.get(column).unwrap_or_default());
             let person = table.person(row).with_context(|| format!(", line {line}"))?;
-            let Some(mut person) = person.filter(|_| cell.contains(|ch: char| ch.is_ascii_digit()))
-            else {
+            let Some(person) = person else { continue };
+
+            // A cell without digits means that the student has not handed in.
+            let cell = cells::clean(row.get(column).unwrap_or_default());
+            if !cell.contains(|ch: char| ch.is_ascii_digit()) {
                 continue;
-            };
-            let invalid_time_error = |cause: &dyn std::fmt::Display| {
+            }
+            let time = parse_time(&cell, zone, order).map_err(|cause| {
                 anyhow!(
                     ", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59"
                 )
-            };
-            let time = match dates::parse_cell(&cell, zone, order)
-                .map_err(|error| invalid_time_error(&error))?
-            {
-                ParsedDate::Local(time) | ParsedDate::Exact(time) => time,
-                ParsedDate::Day(_) => {
-                    return Err(invalid_time_error(&"the time of day is missing"));
-                }
-            };
-            // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
-            let number = ["Participant", "Teilnehmer/in"]
-                .iter()
-                .find_map(|word| person.id.strip_prefix(word));
-            person.other_ids.extend(number.map(|number| number.trim().to_owned()));
-            match times.people.iter().position(|other| other.id.eq_ignore_ascii_case(&person.id)) {
-                Some(index) => {
-                    times.times[index] = times.times[index].max(time);
-                    times.repeated_ids.insert(person.id);
-                }
-                None => {
-                    times.people.push(person);
-                    times.times.push(time);
-                }
-            }
+            })?;
+            times.add(person, time);
         }
         Ok(times)
+    }
+
+    /// Adds a person's time. If they are listed already, the later time counts.
+    fn add(&mut self, mut person: Person, time: Timestamp) {
+        // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
+        for word in ["Participant", "Teilnehmer/in"] {
+            if let Some(number) = person.id.strip_prefix(word) {
+                person.other_ids.push(number.trim().to_owned());
+            }
+        }
+
+        match self.people.iter().position(|other| other.id.eq_ignore_ascii_case(&person.id)) {
+            Some(index) => {
+                self.times[index] = self.times[index].max(time);
+                self.repeated_ids.insert(person.id);
+            }
+            None => {
+                self.people.push(person);
+                self.times.push(time);
+            }
+        }
     }
 
     /// Gives the submissions their times. A team's submission gets the latest time of its members.
@@ -109,41 +111,64 @@ impl Times {
         let index = Index::new(&self.people);
         let mut unused_rows: BTreeSet<usize> = (0..self.people.len()).collect();
         for submission in submissions {
-            let submitters = submission.submitters.iter().filter(|_| !submission.may_be_forged);
-            let mut rows: BTreeSet<usize> = submitters
-                .filter_map(|identity| index.find(submission.platform, identity).ok())
-                .flatten()
-                .collect();
-            // The list may know students by an ID that only the class list connects with the
-            // submission.
-            for owner in class
-                .people
-                .iter()
-                .filter(|owner| owner.submission.as_ref() == Some(&submission.id))
-            {
-                let Person { id, email, name, other_ids, .. } = &owner.person;
-                let mut candidates = [id, email]
-                    .into_iter()
-                    .chain(other_ids)
-                    .chain([name])
-                    .map(|word| index.resolve_name(word));
-                rows.extend(candidates.find(|people| people.len() == 1).unwrap_or_default());
-            }
+            let rows = find_rows(&index, submission, class);
             if let Some(time) = rows.iter().map(|row| self.times[*row]).max() {
                 submission.set_time(time, TimeSource::List);
             }
             unused_rows.retain(|row| !rows.contains(row));
         }
-        let unused_rows: Vec<String> =
-            unused_rows.into_iter().map(|row| self.people[row].display_name()).collect();
-        let repeated: Vec<String> = self.repeated_ids.iter().cloned().collect();
-        [
-            ("matches no submission for", unused_rows),
-            ("has several attempts, of which the latest counts, for", repeated),
-        ]
-        .into_iter()
-        .filter(|(_, names)| !names.is_empty())
-        .map(|(problem, names)| format!("The list of times {problem} {}.", names.join(", ")))
-        .collect()
+
+        let mut notes = Vec::new();
+        if !unused_rows.is_empty() {
+            let names: Vec<String> =
+                unused_rows.iter().map(|row| self.people[*row].display_name()).collect();
+            notes
+                .push(format!("The list of times matches no submission for {}.", names.join(", ")));
+        }
+        if !self.repeated_ids.is_empty() {
+            let ids: Vec<&str> = self.repeated_ids.iter().map(String::as_str).collect();
+            notes.push(format!(
+                "The list of times has several attempts, of which the latest counts, for {}.",
+                ids.join(", ")
+            ));
+        }
+        notes
     }
+}
+
+/// Parses a date with a time of day. The error says what is wrong with it.
+fn parse_time(
+    cell: &str,
+    zone: &TimeZone,
+    order: Option<dates::Order>,
+) -> Result<Timestamp, String> {
+    match dates::parse_cell(cell, zone, order) {
+        Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => Ok(time),
+        Ok(ParsedDate::Day(_)) => Err("the time of day is missing".to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Returns the positions of a submission's owners in the list of times, which `index` covers.
+fn find_rows(index: &Index, submission: &Submission, class: &MatchedClass) -> BTreeSet<usize> {
+    // Look up the submitters as the platform names them, unless a student could have forged that.
+    let mut rows = BTreeSet::new();
+    if !submission.may_be_forged {
+        for identity in &submission.submitters {
+            rows.extend(index.find(submission.platform, identity).unwrap_or_default());
+        }
+    }
+
+    // Also look up the students for whom it counts, by their first identifier that is unambiguous.
+    // The list may know them by an ID that only the class list connects with the submission.
+    for owner in &class.people {
+        if owner.submission.as_ref() != Some(&submission.id) {
+            continue;
+        }
+        let Person { id, email, name, other_ids, .. } = &owner.person;
+        let words = [id, email].into_iter().chain(other_ids).chain([name]);
+        let mut candidates = words.map(|word| index.resolve_name(word));
+        rows.extend(candidates.find(|people| people.len() == 1).unwrap_or_default());
+    }
+    rows
 }
