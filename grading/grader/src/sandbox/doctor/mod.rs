@@ -121,109 +121,153 @@ pub(super) fn check_starts(sandbox: &Sandbox) -> anyhow::Result<()> {
 /// # Errors
 /// Returns an error if the checks cannot be run.
 pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
-    let setup_error = |error: std::io::Error| anyhow!("cannot prepare the sandbox tests: {error}");
-    let folder = tempfile::tempdir().map_err(setup_error)?;
-    let path_of = |name: &str| folder.path().join(name);
-    let outside_path = path_of("outside");
-    let writable_dir = path_of("own");
-    // Make sure that no attempt fails merely because of file permissions.
-    for folder in [folder.path(), &outside_path, &writable_dir] {
-        fs::create_dir_all(folder).map_err(setup_error)?;
-        fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
-    }
-    let secret = outside_path.join("secret");
-    fs::write(&secret, "the hidden tests").map_err(setup_error)?;
-    let tcp_listener = TcpListener::bind("127.0.0.1:0").map_err(setup_error)?;
-    let port = tcp_listener.local_addr().map_err(setup_error)?.port().to_string();
-    let socket = outside_path.join("socket");
-    let _unix_listener = with_short_path(&socket, UnixListener::bind).map_err(setup_error)?;
-    fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
+    let targets =
+        Targets::create().map_err(|error| anyhow!("cannot prepare the sandbox tests: {error}"))?;
+    let late_file = targets.own_dir.join("late");
 
-    let path_to_string = |path: &Path| path.to_string_lossy().into_owned();
-    let limits = Limits::RUN;
-    let is_denied = |outcome| matches!(outcome, Outcome::Code(attempt::DENIED_EXIT_CODE));
-    let is_limited =
-        |outcome| is_denied(outcome) || outcome == Outcome::Exceeded(LimitKind::Processes);
-    let is_stopped = |outcome| !matches!(outcome, Outcome::Code(0) | Outcome::NotStarted);
-    let attempt = |description, arguments: &[&str], limits, is_expected| Attempt {
-        description,
-        arguments: arguments.iter().map(|&argument| argument.to_owned()).collect(),
-        limits,
-        is_expected,
-    };
-    let process_limit = Limits { processes: 16, ..limits };
-    let memory_limit = Limits { memory: 256 << 20, ..limits };
-    let time_limit = Limits { time: Duration::from_millis(300), ..limits };
-    let output_limit = Limits { output: 1 << 20, ..limits };
-    let late = writable_dir.join("late");
+    // A background process that survived would write its file while this check waits.
     let was_killed = |_| {
         std::thread::sleep(Duration::from_millis(800));
-        !late.exists()
+        !late_file.exists()
     };
-    let own_file = path_to_string(&writable_dir.join("file"));
-    let new_file = path_to_string(&outside_path.join("new"));
-    let [secret, socket] = [secret, socket].map(|path| path_to_string(&path));
-    let pid = std::process::id().to_string();
-    let succeeded = |outcome| outcome == Outcome::Code(0);
-    let attempts = [
-        attempt("a program can write to its own folder", &["write", &own_file], limits, &succeeded),
-        attempt(
-            "a program cannot read files outside its folder",
-            &["read", &secret],
-            limits,
-            &is_denied,
-        ),
-        attempt(
-            "a program cannot write files outside its folder",
-            &["write", &new_file],
-            limits,
-            &is_denied,
-        ),
-        attempt(
-            "a program cannot connect to servers on this machine",
-            &["connect", &port],
-            limits,
-            &is_denied,
-        ),
-        attempt(
-            "a program cannot connect to sockets outside its folder",
-            &["knock", &socket],
-            limits,
-            &is_denied,
-        ),
-        attempt(
-            "a program cannot send signals to other processes",
-            &["signal", &pid],
-            limits,
-            &is_denied,
-        ),
-        attempt("the process limit is enforced", &["processes", "40"], process_limit, &is_limited),
-        attempt(
-            "the memory limit is enforced",
-            &["memory", &(1u64 << 30).to_string()],
-            memory_limit,
-            &is_stopped,
-        ),
-        attempt("the time limit is enforced", &["wait", "5000"], time_limit, &|outcome| {
-            outcome == Outcome::Exceeded(LimitKind::Time)
-        }),
-        attempt(
-            "the output limit is enforced",
-            &["print", &(8u64 << 20).to_string()],
-            output_limit,
-            &|outcome| outcome == Outcome::Exceeded(LimitKind::Output),
-        ),
-        attempt(
-            "background processes are killed",
-            &["leave", "400", &path_to_string(&late)],
-            limits,
-            &was_killed,
-        ),
-    ];
-    attempts.iter().map(|attempt| attempt.run(sandbox, &writable_dir)).collect()
+    let background = Attempt::new(
+        "background processes are killed",
+        &["leave", "400", &late_file.to_string_lossy()],
+        &was_killed,
+    );
+
+    let attempts = access_attempts(&targets).into_iter().chain(limit_attempts());
+    let mut findings = Vec::new();
+    for attempt in attempts {
+        findings.push(attempt.run(sandbox, &targets.own_dir)?);
+    }
+    findings.push(background.run(sandbox, &targets.own_dir)?);
+    Ok(findings)
 }
 
-impl Attempt<'_> {
+/// The files and listeners that the test program tries to reach.
+struct Targets {
+    /// The only folder that the program may use.
+    own_dir: PathBuf,
+    /// A folder with the file `secret` and the Unix socket `socket`.
+    outside_dir: PathBuf,
+    port: u16,
+    _tcp_listener: TcpListener,
+    _unix_listener: UnixListener,
+    _folder: tempfile::TempDir,
+}
+
+impl Targets {
+    fn create() -> std::io::Result<Targets> {
+        // Open the folders to all users, so that no attempt fails merely because of permissions.
+        let folder = tempfile::tempdir()?;
+        let outside_dir = folder.path().join("outside");
+        let own_dir = folder.path().join("own");
+        for folder in [folder.path(), &outside_dir, &own_dir] {
+            fs::create_dir_all(folder)?;
+            fs::set_permissions(folder, fs::Permissions::from_mode(0o777))?;
+        }
+        fs::write(outside_dir.join("secret"), "the hidden tests")?;
+
+        let tcp_listener = TcpListener::bind("127.0.0.1:0")?;
+        let port = tcp_listener.local_addr()?.port();
+        let socket = outside_dir.join("socket");
+        let unix_listener = with_short_path(&socket, UnixListener::bind)?;
+        fs::set_permissions(&socket, fs::Permissions::from_mode(0o777))?;
+
+        Ok(Targets {
+            own_dir,
+            outside_dir,
+            port,
+            _tcp_listener: tcp_listener,
+            _unix_listener: unix_listener,
+            _folder: folder,
+        })
+    }
+}
+
+/// Returns the attempts to reach files, listeners and the doctor's process.
+fn access_attempts(targets: &Targets) -> Vec<Attempt<'static>> {
+    let Targets { own_dir, outside_dir, port, .. } = targets;
+    vec![
+        Attempt::new(
+            "a program can write to its own folder",
+            &["write", &own_dir.join("file").to_string_lossy()],
+            &|outcome| outcome == Outcome::Code(0),
+        ),
+        Attempt::new(
+            "a program cannot read files outside its folder",
+            &["read", &outside_dir.join("secret").to_string_lossy()],
+            &is_denied,
+        ),
+        Attempt::new(
+            "a program cannot write files outside its folder",
+            &["write", &outside_dir.join("new").to_string_lossy()],
+            &is_denied,
+        ),
+        Attempt::new(
+            "a program cannot connect to servers on this machine",
+            &["connect", &port.to_string()],
+            &is_denied,
+        ),
+        Attempt::new(
+            "a program cannot connect to sockets outside its folder",
+            &["knock", &outside_dir.join("socket").to_string_lossy()],
+            &is_denied,
+        ),
+        Attempt::new(
+            "a program cannot send signals to other processes",
+            &["signal", &std::process::id().to_string()],
+            &is_denied,
+        ),
+    ]
+}
+
+/// Returns an attempt to exceed each limit, which is lowered for that attempt.
+fn limit_attempts() -> Vec<Attempt<'static>> {
+    vec![
+        Attempt::new("the process limit is enforced", &["processes", "40"], &|outcome| {
+            is_denied(outcome) || outcome == Outcome::Exceeded(LimitKind::Processes)
+        })
+        .with_limits(Limits { processes: 16, ..Limits::RUN }),
+        Attempt::new(
+            "the memory limit is enforced",
+            &["memory", &(1u64 << 30).to_string()],
+            &|outcome| !matches!(outcome, Outcome::Code(0) | Outcome::NotStarted),
+        )
+        .with_limits(Limits { memory: 256 << 20, ..Limits::RUN }),
+        Attempt::new("the time limit is enforced", &["wait", "5000"], &|outcome| {
+            outcome == Outcome::Exceeded(LimitKind::Time)
+        })
+        .with_limits(Limits { time: Duration::from_millis(300), ..Limits::RUN }),
+        Attempt::new(
+            "the output limit is enforced",
+            &["print", &(8u64 << 20).to_string()],
+            &|outcome| outcome == Outcome::Exceeded(LimitKind::Output),
+        )
+        .with_limits(Limits { output: 1 << 20, ..Limits::RUN }),
+    ]
+}
+
+fn is_denied(outcome: Outcome) -> bool {
+    outcome == Outcome::Code(attempt::DENIED_EXIT_CODE)
+}
+
+impl<'a> Attempt<'a> {
+    /// Creates an attempt with the usual limits.
+    fn new(
+        description: &'static str,
+        arguments: &[&str],
+        is_expected: &'a dyn Fn(Outcome) -> bool,
+    ) -> Attempt<'a> {
+        let arguments = arguments.iter().map(|&argument| argument.to_owned()).collect();
+        Attempt { description, arguments, limits: Limits::RUN, is_expected }
+    }
+
+    fn with_limits(self, limits: Limits) -> Attempt<'a> {
+        Attempt { limits, ..self }
+    }
+
     fn run(&self, sandbox: &Sandbox, writable: &Path) -> anyhow::Result<Finding> {
         let (outcome, stderr) =
             run_in_sandbox(sandbox, &self.arguments, &[writable.to_owned()], self.limits)?;

@@ -31,6 +31,7 @@ pub(super) const DEVICES: &[&str] = &["/dev/null", "/dev/urandom", "/dev/random"
 
 /// Isolates this process and executes the program. Returns only if that fails.
 pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
+    // Enter the program's root and working directory.
     if let Some(root) = &plan.root {
         std::os::unix::fs::chroot(root)
             .and_then(|()| std::env::set_current_dir("/"))
@@ -38,11 +39,16 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
     }
     std::env::set_current_dir(&plan.directory)
         .with_context(|| format!("cannot enter {}", plan.directory.display()))?;
+
+    // Check the program now. Once the marker is printed, a failure to start it would be reported
+    // as its own.
     let file = std::fs::metadata(&program[0])
         .with_context(|| format!("cannot find {}", program[0].display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {
         bail!("{} is not an executable file", program[0].display());
     }
+
+    // Give up what the program must not have. Switching the user drops the capabilities too.
     set_rlimits(plan)?;
     if plan.level != Level::None {
         if plan.user.is_none() {
@@ -53,6 +59,8 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
         }
         seccomp::restrict()?;
     }
+
+    // Tell the watcher that the isolation is in place, and become the program.
     let mut command = Command::new(&program[0]);
     command.args(&program[1..]);
     if let Some(user) = plan.user {
@@ -103,6 +111,7 @@ fn drop_capabilities() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Uses Landlock to deny access to all files except those in the plan and the system's libraries.
 fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let abi = ABI::V6;
     let read = AccessFs::from_read(abi);
@@ -113,6 +122,7 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     // processes.
     let writable = if plan.level == Level::Full { &["/tmp"][..] } else { &[] };
     let proc = if plan.level == Level::Full { &["/proc"][..] } else { &[] };
+
     let build_ruleset = || {
         Ruleset::default()
             .set_compatibility(CompatLevel::BestEffort)
@@ -128,7 +138,8 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
             .restrict_self()
     };
     let status = build_ruleset().map_err(|error| anyhow!("cannot set up Landlock: {error}"))?;
-    // With namespaces, Landlock is an optional second layer.
+
+    // Only the `contained` level depends on Landlock. With namespaces, it is a second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
         bail!(
             "Landlock is needed to protect files but is not available. It requires Linux 5.13 or \

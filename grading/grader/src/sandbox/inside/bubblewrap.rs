@@ -30,6 +30,8 @@ pub(super) fn find() -> anyhow::Result<PathBuf> {
 pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Command> {
     let bubblewrap = find()?;
     let mut command = Command::new(&bubblewrap);
+
+    // Create the namespaces, and drop all privileges except those needed to switch the user.
     command.args([
         "--unshare-ipc",
         "--unshare-pid",
@@ -54,6 +56,8 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
     } else {
         command.arg("--unshare-user");
     }
+
+    // Build the file system, starting with `/proc` and a private `/tmp`.
     if plan.purpose == Purpose::Build {
         command.args(["--proc", "/proc"]);
     }
@@ -62,42 +66,51 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
         command.args(["--size", &plan.limits.disk.to_string()]);
     }
     command.args(["--tmpfs", "/tmp"]);
-    let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
-    // Bubblewrap would otherwise create the parent folders with restrictive permissions.
-    let parent_arguments_for = |path: &Path| {
-        let folders: Vec<&Path> =
-            path.ancestors().skip(1).filter(|folder| folder.parent().is_some()).collect();
-        folders
-            .iter()
-            .rev()
-            .map(|folder| [OsString::from("--dir"), folder.into()])
-            .collect::<Vec<_>>()
-            .concat()
-    };
+    mount_system_files(&mut command, plan.purpose);
+    mount_job_files(&mut command, plan, Path::new(&program[0]));
+    command.args(["--remount-ro", "/", "--chdir", "/", "--"]);
+    Ok(command)
+}
+
+/// Mounts the devices and libraries and, for a build, the machine's tools.
+fn mount_system_files(command: &mut Command, purpose: Purpose) {
     for device in DEVICES {
-        command.args(parent_arguments_for(device.as_ref())).args(["--dev-bind", device, device]);
+        create_parents(command, device.as_ref());
+        command.args(["--dev-bind", device, device]);
     }
+
+    let tools = if purpose == Purpose::Build { TOOLS } else { &[] };
     for path in LIBRARIES.iter().chain(tools).map(Path::new).filter(|path| path.exists()) {
-        command.args(parent_arguments_for(path));
+        create_parents(command, path);
         match path.read_link() {
             // On most machines `/lib` is a link to `/usr/lib`.
             Ok(target) => command.arg("--symlink").arg(target).arg(path),
             Err(_) => command.arg("--ro-bind").arg(path).arg(path),
         };
     }
-    let program = PathBuf::from(&program[0]);
-    let readable =
-        [&program, &plan.helper].into_iter().chain(&plan.readable).map(|path| (path, "--ro-bind"));
-    let mut mounts: Vec<(&PathBuf, &str)> =
-        readable.chain(plan.writable.iter().map(|path| (path, "--bind"))).collect();
-    // Parents are mounted before their contents, which may have different permissions.
+}
+
+/// Mounts the program, the grader's executable, and the readable and writable paths in the plan.
+fn mount_job_files(command: &mut Command, plan: &Plan, program: &Path) {
+    let mut mounts = vec![(program, "--ro-bind"), (plan.helper.as_path(), "--ro-bind")];
+    mounts.extend(plan.readable.iter().map(|path| (path.as_path(), "--ro-bind")));
+    mounts.extend(plan.writable.iter().map(|path| (path.as_path(), "--bind")));
+
+    // Mount parents before their contents, which may have different permissions.
     mounts.sort_by_key(|(path, _)| path.components().count());
     for (path, option) in mounts {
-        command.args(parent_arguments_for(path));
+        create_parents(command, path);
         command.arg(option).arg(path).arg(path);
     }
-    command.args(["--remount-ro", "/", "--chdir", "/", "--"]);
-    Ok(command)
+}
+
+/// Creates the folders above a path. Bubblewrap would give them restrictive permissions otherwise.
+fn create_parents(command: &mut Command, path: &Path) {
+    let folders: Vec<&Path> =
+        path.ancestors().skip(1).filter(|folder| folder.parent().is_some()).collect();
+    for folder in folders.into_iter().rev() {
+        command.arg("--dir").arg(folder);
+    }
 }
 
 fn supports_size_option(bubblewrap: &Path) -> bool {

@@ -36,22 +36,29 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
         [writable] => (writable.clone(), None),
         _ => return Err(io::Error::other("this level supports only one writable folder")),
     };
+
+    // List what the program needs and does not have in the root yet.
     let mut paths_to_copy = libraries(&plan.helper)?;
     paths_to_copy.extend(plan.readable.iter().cloned().chain([program.to_owned()]));
     paths_to_copy.retain(|path| !path.starts_with(&root) && path.exists());
     let path_in_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
-    // An earlier program may have left links in the folder, which root must not write through.
+
+    // Remove the top-level entries that are about to be written. An earlier program may have left
+    // links there, which root must not write through.
     let paths =
         paths_to_copy.iter().chain(&plan.writable).map(PathBuf::as_path).chain([DEV_NULL.as_ref()]);
     for top in paths.filter_map(|path| path.iter().nth(1)) {
         remove(&root.join(top))?;
     }
+
     for path in &paths_to_copy {
         copy(path, &path_in_root(path))?;
     }
     create_parents(&path_in_root(DEV_NULL.as_ref()))?;
     fs::File::create(path_in_root(DEV_NULL.as_ref()))?
         .set_permissions(Permissions::from_mode(0o666))?;
+
+    // Link the writable folder's own path to the root.
     if temp_dir.is_none() {
         create_parents(&path_in_root(&root))?;
         // gVisor cannot create files through a link to plain `/`.
@@ -74,7 +81,7 @@ pub(in crate::sandbox) fn create_for_interpreter(
     fs::set_permissions(folder, Permissions::from_mode(0o755))?;
     create(&mut setup, interpreter)?;
 
-    // As an ordinary file, it would carry state from one start to the next.
+    // Make `/dev/null` read-only. As an ordinary file, it would carry state between starts.
     fs::set_permissions(folder.join(&DEV_NULL[1..]), Permissions::from_mode(0o444))?;
     plan.root = setup.root;
     Ok(())
@@ -114,6 +121,7 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Copies a file or a folder, except for [`UNUSED_FOLDERS`] and broken links in it.
 fn copy(from: &Path, destination: &Path) -> io::Result<()> {
     if destination.is_file() {
         return Ok(());
@@ -125,13 +133,14 @@ fn copy(from: &Path, destination: &Path) -> io::Result<()> {
         return fs::File::open(destination)?.set_modified(from.metadata()?.modified()?);
     }
     create_folder(destination)?;
-    fs::read_dir(from)?.try_for_each(|entry| {
+    for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
-        if UNUSED_FOLDERS.iter().any(|unused| name == *unused) || !from.join(&name).exists() {
-            return Ok(());
+        let is_unused = UNUSED_FOLDERS.iter().any(|unused| name == *unused);
+        if !is_unused && from.join(&name).exists() {
+            copy(&from.join(&name), &destination.join(&name))?;
         }
-        copy(&from.join(&name), &destination.join(&name))
-    })
+    }
+    Ok(())
 }
 
 fn create_parents(path: &Path) -> io::Result<()> {

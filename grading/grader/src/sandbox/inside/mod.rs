@@ -14,7 +14,7 @@ mod seccomp;
 mod watch;
 
 use super::plan::Plan;
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,15 +45,11 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     let result = match subcommand.to_str() {
         Some(GUARD_COMMAND) => watch::guard(arguments.next()),
         Some(TRY_COMMAND) => return Some(super::doctor::attempt(arguments)),
-        Some(part @ (WATCH_COMMAND | APPLY_COMMAND)) => {
-            let plan = Plan::parse(&arguments.next().unwrap_or_default().to_string_lossy());
-            let program: Vec<OsString> = arguments.collect();
-            match (plan, program.is_empty()) {
-                (Ok(plan), false) if part == WATCH_COMMAND => watch::watch(plan, &program),
-                (Ok(plan), false) => apply::apply(&plan, &program),
-                (Err(error), _) => Err(error),
-                (Ok(_), true) => Err(anyhow!("no program was given")),
-            }
+        Some(WATCH_COMMAND) => {
+            parse_job(arguments).and_then(|(plan, program)| watch::watch(plan, &program))
+        }
+        Some(APPLY_COMMAND) => {
+            parse_job(arguments).and_then(|(plan, program)| apply::apply(&plan, &program))
         }
         _ => Err(anyhow!("`grade inside` is internal to the sandbox. Use `cargo grade run`")),
     };
@@ -61,6 +57,18 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         eprintln!("the sandbox cannot start a program: {error:#}");
         exit_code(super::Outcome::NotStarted)
     }))
+}
+
+/// Parses the arguments of `watch` and `apply`: a plan, followed by the program's command line.
+fn parse_job(
+    mut arguments: impl Iterator<Item = OsString>,
+) -> anyhow::Result<(Plan, Vec<OsString>)> {
+    let plan = Plan::parse(&arguments.next().unwrap_or_default().to_string_lossy())?;
+    let program: Vec<OsString> = arguments.collect();
+    if program.is_empty() {
+        bail!("no program was given");
+    }
+    Ok((plan, program))
 }
 
 fn exit_code(outcome: super::Outcome) -> ExitCode {

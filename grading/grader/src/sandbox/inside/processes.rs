@@ -32,8 +32,10 @@ fn process_ids() -> impl Iterator<Item = i32> {
 fn read_process(id: i32) -> Option<Process> {
     let user = fs::metadata(format!("/proc/{id}")).ok()?.uid();
     let text = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    // The name in parentheses may contain any character. The state and the numbers follow it.
-    let fields: Vec<&str> = text.rsplit_once(')')?.1.split_ascii_whitespace().take(18).collect();
+    // Skip the name in parentheses, which may contain any character. The fields after it are those
+    // of proc_pid_stat(5) from `state` on: `ppid`, `pgrp` and `num_threads` are at 1, 2 and 17.
+    let (_, after_name) = text.rsplit_once(')')?;
+    let fields: Vec<&str> = after_name.split_ascii_whitespace().take(18).collect();
     let parse_field = |index: usize| fields.get(index)?.parse::<i32>().ok();
     Some(Process {
         id,
@@ -115,7 +117,8 @@ pub(super) fn group_usage(group: i32) -> Usage {
         .filter(|process| process.group == group)
         .map(|process| process.id)
         .collect();
-    // Bubblewrap's processes are in separate process groups.
+
+    // Add the descendants, because bubblewrap's processes are in separate process groups.
     loop {
         let previous_count = members.len();
         for process in &processes {
@@ -147,14 +150,23 @@ fn process_memory(pid: i32) -> u64 {
     read_kib("smaps_rollup", "Pss:").or_else(|| read_kib("status", "VmRSS:")).unwrap_or(0) * 1024
 }
 
-/// Returns the disk space used by these folders. Even an empty file takes a directory entry.
+/// Returns the disk space used by these folders.
 pub(super) fn disk_usage(folders: &[PathBuf]) -> u64 {
-    fn size(path: &Path) -> u64 {
-        let Ok(metadata) = path.symlink_metadata() else { return 0 };
-        let children = metadata.is_dir().then(|| fs::read_dir(path)).and_then(Result::ok);
-        FILE_OVERHEAD_BYTES
-            + metadata.blocks() * 512
-            + children.into_iter().flatten().flatten().map(|entry| size(&entry.path())).sum::<u64>()
+    folders.iter().map(|folder| size_on_disk(folder)).sum()
+}
+
+/// Returns the disk space of a file, or of a folder with its contents. Even an empty file takes a
+/// directory entry.
+fn size_on_disk(path: &Path) -> u64 {
+    /// The unit of `st_blocks`, whatever the file system's block size.
+    const BLOCK_BYTES: u64 = 512;
+
+    let Ok(metadata) = path.symlink_metadata() else { return 0 };
+    let mut size = FILE_OVERHEAD_BYTES + metadata.blocks() * BLOCK_BYTES;
+    if metadata.is_dir()
+        && let Ok(entries) = fs::read_dir(path)
+    {
+        size += entries.flatten().map(|entry| size_on_disk(&entry.path())).sum::<u64>();
     }
-    folders.iter().map(|folder| size(folder)).sum()
+    size
 }

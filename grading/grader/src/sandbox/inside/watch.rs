@@ -42,6 +42,9 @@ enum StopReason {
 /// Starts the program, and returns when all of its processes have exited.
 pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
     plan.grader.get_or_insert_with(parent_id);
+
+    // Run student code as a separate user if possible. Otherwise, the user's other processes may
+    // count towards the program's limit, and need an allowance.
     if plan.level != Level::None && plan.purpose == Purpose::Run && processes::is_root() {
         plan.user = Some(processes::unused_uid());
     } else if plan.level != Level::Full || !processes::counts_by_namespace() {
@@ -50,6 +53,8 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
     if plan.user.is_some() {
         check_access(&plan, Path::new(&program[0]))?;
     }
+
+    // Prepare the program's root directory and its writable folders.
     let temporary_root = match (plan.level, plan.purpose, plan.user) {
         (Level::Chroot, Purpose::Run, None) => {
             bail!("changing the root directory and the user requires root. Run as root");
@@ -62,7 +67,8 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
     };
     let chown_guard = ChownGuard::new(plan.user, &plan.writable)?;
 
-    // The write end stays open until this process exits, however that happens.
+    // Start the guard, which waits for this pipe to close. The write end stays open until this
+    // process exits, however that happens.
     let (pipe_reader, _pipe_writer) = std::io::pipe().context("cannot create a pipe")?;
     let mut guard = Command::new(&plan.helper);
     guard
@@ -77,6 +83,7 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
         guard.spawn().with_context(|| format!("cannot start {}", plan.helper.display()))?;
     let group = Pid::from_raw(i32::try_from(guard.id())?);
 
+    // Run the program in the guard's process group, and then kill whatever is left of the group.
     let outcome = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
     // Processes that have already exited need no signal. The guard always exists.
     let _ = killpg(group, Signal::SIGKILL);
@@ -123,28 +130,26 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outc
     let (stop, stop_receiver) = mpsc::channel();
     let output_bytes = Arc::new(AtomicU64::new(0));
     let max_bytes = plan.limits.output;
-    let output = program.stdout.take();
-    let errors = program.stderr.take();
-    let duplicate =
-        |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
-    let stdout = duplicate(std::io::stdout().as_fd()).context("cannot open its standard output")?;
-    let stderr = duplicate(std::io::stderr().as_fd()).context("cannot open its standard error")?;
+    let program_stdout = program.stdout.take();
+    let program_stderr = program.stderr.take();
+    let stdout = duplicate(std::io::stdout()).context("cannot open its standard output")?;
+    let stderr = duplicate(std::io::stderr()).context("cannot open its standard error")?;
+
+    // Forward each stream on its own thread. Both count towards the same output limit.
     let counter = Arc::clone(&output_bytes);
     let stop_sender = stop.clone();
     let errors = std::thread::spawn(move || {
-        forward_output(errors, stderr, max_bytes, &counter, &stop_sender)
+        forward_output(program_stderr, stderr, max_bytes, &counter, &stop_sender)
     });
     let stop_sender = stop.clone();
     let output = std::thread::spawn(move || {
-        let mut output = output;
-        let mut first_bytes = Vec::new();
-        let result = output
-            .as_mut()
-            .map(|output| output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first_bytes));
-        let started = result.is_some_and(|result| result.is_ok()) && first_bytes == STARTED_MARKER;
-        forward_output(output, stdout, max_bytes, &output_bytes, &stop_sender);
+        let Some(mut program_stdout) = program_stdout else { return false };
+        let started = read_marker(&mut program_stdout);
+        forward_output(Some(program_stdout), stdout, max_bytes, &output_bytes, &stop_sender);
         started
     });
+
+    // A third thread enforces the limits, until the last sender is dropped.
     let plan = plan.clone();
     let monitor = std::thread::spawn(move || {
         let reason = monitor_limits(&plan, group, &stop_receiver);
@@ -153,8 +158,9 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outc
         }
         reason
     });
+
+    // Wait for the program, and kill its background processes, which would keep the pipes open.
     let status = program.wait().context("cannot wait for the program")?;
-    // Background processes would keep the output pipes open.
     let _ = killpg(group, Signal::SIGKILL);
     let started = output.join().unwrap_or(false);
     let _ = errors.join();
@@ -166,6 +172,18 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outc
         None if started => exit_outcome(status),
         None => Outcome::NotStarted,
     })
+}
+
+/// Opens one of this process's streams as an unbuffered file.
+fn duplicate(stream: impl AsFd) -> std::io::Result<File> {
+    stream.as_fd().try_clone_to_owned().map(File::from)
+}
+
+/// Consumes the start of the program's output, and returns whether it is [`STARTED_MARKER`].
+fn read_marker(output: &mut impl Read) -> bool {
+    let mut first_bytes = Vec::new();
+    let result = output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first_bytes);
+    result.is_ok() && first_bytes == STARTED_MARKER
 }
 
 fn exit_outcome(status: ExitStatus) -> Outcome {
@@ -250,25 +268,35 @@ fn monitor_limits(
 /// Fails if the program's user cannot access the files that the program is allowed to read. In a
 /// private root, parent folders do not matter, because the sandbox creates them.
 fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
-    let lacks_permission = |path: &&Path, bits: u32| {
-        path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits)
-    };
-    let paths = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
-    let paths = paths.chain(plan.readable.iter().map(PathBuf::as_path));
-    let folders =
-        paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
-    let readable = plan.readable.iter().map(PathBuf::as_path).chain([program]);
-    let inaccessible_path = readable
-        .filter(|path| lacks_permission(path, 0o004))
-        .chain(folders.filter(|path| lacks_permission(path, 0o001)))
-        .next();
-    inaccessible_path.map_or(Ok(()), |path| {
+    const OTHERS_READ: u32 = 0o004;
+    const OTHERS_ENTER: u32 = 0o001;
+
+    let readable = plan.readable.iter().map(PathBuf::as_path);
+    for path in readable.clone().chain([program]) {
+        check_permission(path, OTHERS_READ)?;
+    }
+
+    if plan.level == Level::Contained {
+        let writable = plan.writable.iter().map(PathBuf::as_path);
+        for path in writable.chain([program, &plan.directory]).chain(readable) {
+            for folder in path.ancestors().skip(1) {
+                check_permission(folder, OTHERS_ENTER)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a file or folder exists, but its mode lacks these bits.
+fn check_permission(path: &Path, bits: u32) -> anyhow::Result<()> {
+    if path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits) {
         bail!(
             "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX \
              {0}`, or move the course to a folder that other users can read",
             path.display()
-        )
-    })
+        );
+    }
+    Ok(())
 }
 
 /// Folders that are chowned to the program's user while it runs, and back to root afterwards.
