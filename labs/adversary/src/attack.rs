@@ -4,7 +4,7 @@
 use crate::Adversary;
 use crate::events::{EventType, Location, Occurrence, Trigger};
 use crate::faults::Fault;
-use crate::messages::{MessageFault, Release, Rule, Scope};
+use crate::messages::{MessageFault, Release, Rule, Scope, Side};
 use labrpc::schema::{Action, Node, Server};
 use labrpc_sim::Link;
 use std::future::{Future, poll_fn};
@@ -16,10 +16,10 @@ use std::task::Poll;
 #[derive(Clone, Debug)]
 enum Disruption {
     Server(Fault),
-    /// Applies to the calls that the victim makes, or else to those that it serves.
+    /// Applies to the calls in which the victim is on this side.
     Messages {
         rule: Rule,
-        is_caller: bool,
+        victim_side: Side,
     },
 }
 
@@ -36,14 +36,15 @@ enum Victim {
     Only(Server),
 }
 
+/// Waits for an event, injects a fault ("springs"), pauses, and starts over.
 #[derive(Clone, Debug)]
 struct Trap {
     /// `None` for a trap that springs at random times, at a random server.
     event: Option<EventType>,
     location: Location,
-    /// The trap lets up to so many events pass.
+    /// The maximum number of such events until the trap springs.
     max_count: u64,
-    /// Lets a few of the messages that the event causes get through.
+    /// The maximum delay of the fault, which lets some of the event's messages get through.
     max_delay_ms: u64,
     disruption: Disruption,
     victim: Victim,
@@ -101,6 +102,7 @@ impl Adversary {
         let mut duration_ms = self.dice.draw(3_000..=6_000);
         self.sim.links(&self.draw_link());
 
+        // Set the traps for faults of servers.
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
         if let Some(election) = self.target.election
             && self.dice.percent(20)
@@ -108,13 +110,14 @@ impl Adversary {
             self.repeat_elections(election);
             duration_ms = 9_000;
         } else {
-            // Without a fault that strikes on its own, most rare events would never happen.
+            // One trap needs no event. Without it, most rare events would never happen.
             self.arm_trap(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
             for _ in 0..self.dice.draw(1..=2) {
                 self.arm_trap(self.draw_trap(self.draw_fault(&faults)));
             }
         }
 
+        // Add traps for faults of messages, and one for crashes if the fault model expects them.
         for _ in 0..self.dice.draw(0..=2) {
             self.arm_trap(self.draw_trap(self.draw_message_fault()));
         }
@@ -141,7 +144,7 @@ impl Adversary {
         }
     }
 
-    /// Makes these servers useless in one way or another, until [`heal`](Self::heal) is called.
+    /// Crashes, pauses or disconnects each of these servers, until [`heal`](Self::heal) is called.
     pub fn disable(&self, victims: &[Server]) {
         for victim in victims {
             let faults = [Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute];
@@ -158,7 +161,7 @@ impl Adversary {
         }
     }
 
-    /// Completes right after a node has recorded so many more events of a kind, or after `max_ms`.
+    /// Completes right after a node has recorded `count` more events of a kind, or after `max_ms`.
     pub async fn after(&self, node: Node, action: Action, count: u64, max_ms: u64) {
         let trigger = Trigger { event: action.into(), at: Location::Node(node), count };
         race(self.events.next(trigger), self.sleep_ms(max_ms)).await;
@@ -199,19 +202,28 @@ impl Adversary {
     }
 
     fn draw_message_fault(&self) -> Disruption {
-        Disruption::Messages { rule: self.draw_rule(), is_caller: self.dice.percent(65) }
+        Disruption::Messages { rule: self.draw_rule(), victim_side: self.draw_side(65) }
     }
 
     /// Cuts off the whole group soon after each election, until the leader has given up. No log
     /// gets ahead of the others in the meantime, so the same server often leads again, and gets the
     /// replies from its own past.
     fn repeat_elections(&self, election: Action) {
-        let trap = self.draw_trap(Disruption::Server(Fault::Blackout));
-        let trap = Trap { max_count: 1, end: None, victim: Victim::Node, ..trap };
-        let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
-        self.arm_trap(Trap { event: None, pause_ms: FOREVER_MS..=FOREVER_MS, ..trap.clone() });
-        self.arm_trap(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
-        let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
+        let blackout = Trap {
+            max_count: 1,
+            end: None,
+            victim: Victim::Node,
+            duration_ms: 1_200..=1_300,
+            pause_ms: 1_200..=1_200,
+            ..self.draw_trap(Disruption::Server(Fault::Blackout))
+        };
+
+        // Force the first election with a single blackout, and follow each election with another.
+        self.arm_trap(Trap { event: None, pause_ms: FOREVER_MS..=FOREVER_MS, ..blackout.clone() });
+        self.arm_trap(Trap { event: Some(election.into()), max_delay_ms: 900, ..blackout });
+
+        // Hold half of the requests, and a few replies, until their caller is next elected.
+        let release = Some(Release { event: election.into(), at: Side::Caller, max_count: 1 });
         let rule =
             Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
         for caller in self.target.groups.concat() {
@@ -221,6 +233,7 @@ impl Adversary {
         }
     }
 
+    /// Draws a trap. Values are listed several times to make them more likely.
     fn draw_trap(&self, disruption: Disruption) -> Trap {
         let dice = &self.dice;
         let max_ms = self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]);
@@ -259,6 +272,7 @@ impl Adversary {
         self.sim.spawn(Node::Run, Box::pin(task));
     }
 
+    /// Waits until the trap should spring.
     async fn await_trigger(&self, trap: &Trap) -> Occurrence {
         let Some(event) = trap.event else {
             self.sleep_ms(self.dice.draw(0..=600)).await;
@@ -275,6 +289,7 @@ impl Adversary {
         occurrence
     }
 
+    /// Injects the trap's fault where the event has occurred, and schedules its end.
     fn fire_trap(&self, trap: &Trap, Occurrence { node, peer }: Occurrence, duration_ms: u64) {
         let (victim, peer) = match trap.victim {
             Victim::Node => (node, peer),
@@ -288,14 +303,18 @@ impl Adversary {
                 let damages = self.inject(*fault, server, peer.and_then(Node::server));
                 Box::new(move |adversary| adversary.repair(&damages))
             }
-            Disruption::Messages { rule, is_caller } => {
-                // Without a peer, the rule applies to the victim's calls with every node.
-                let peer = peer.or_else(|| self.draw_neighbor(node));
-                let peer = peer.filter(|peer| *peer != victim && self.dice.percent(50));
-                let scope = if *is_caller {
-                    Scope { caller: Some(victim), callee: peer }
-                } else {
-                    Scope { caller: peer, callee: Some(victim) }
+            Disruption::Messages { rule, victim_side } => {
+                // Limit half of the rules to the victim's calls with one other node.
+                let mut other = None;
+                if let Some(peer) = peer.or_else(|| self.draw_neighbor(node))
+                    && peer != victim
+                    && self.dice.percent(50)
+                {
+                    other = Some(peer);
+                }
+                let scope = match victim_side {
+                    Side::Caller => Scope { caller: Some(victim), callee: other },
+                    Side::Callee => Scope { caller: other, callee: Some(victim) },
                 };
                 let rule_handle = self.messages.add(rule.clone(), scope);
                 Box::new(move |adversary| adversary.messages.remove(&rule_handle))

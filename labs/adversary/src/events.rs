@@ -56,8 +56,11 @@ pub(crate) struct Trigger {
     pub(crate) count: u64,
 }
 
+/// What happens when a trigger's event occurs.
 enum Reaction {
+    /// Delivers a held message.
     Release(Latch),
+    /// Wakes a task that waits in [`Events::next`].
     Wake(Rc<Alarm>),
 }
 
@@ -75,6 +78,7 @@ impl Reaction {
     }
 }
 
+/// Passes an occurrence to the task that waits for it.
 #[derive(Default)]
 struct Alarm {
     occurrence: Cell<Option<Occurrence>>,
@@ -85,22 +89,31 @@ struct Alarm {
 pub(crate) struct Events {
     /// The types that nodes have recorded so far, in that order.
     seen_types: RefCell<Vec<EventType>>,
-    /// For each action, a bit for each detail in `seen_types`, and the triggers that wait for it.
+    /// Indexed by action.
     by_action: RefCell<Vec<ActionState>>,
 }
 
 #[derive(Default)]
 struct ActionState {
+    /// A bit for each detail of this action that is in `seen_types`.
     details: u32,
     pending_triggers: Vec<(Trigger, Reaction)>,
 }
 
-/// Returns one of the 32 details. Names that share one count as the same type.
+/// Hashes the leading words of a name to one of the 32 details. Names with the same hash count as
+/// the same type.
 fn name_detail(name: &str) -> u8 {
-    let name = name.bytes().take_while(|byte| byte.is_ascii_alphabetic() || b" _".contains(byte));
-    (name.fold(0_u32, |hash, byte| (hash * 31 + u32::from(byte)) % 65_521) % 32) as u8
+    let mut hash = 0_u32;
+    for byte in name.bytes() {
+        if !byte.is_ascii_alphabetic() && !b" _".contains(&byte) {
+            break;
+        }
+        hash = (hash * 31 + u32::from(byte)) % 65_521;
+    }
+    (hash % u32::BITS) as u8
 }
 
+/// Returns an event's [detail](EventType::detail), and the other node that it concerns.
 fn describe(event: &Event) -> (u8, Option<Node>) {
     match event {
         Event::Send { kind, to: peer, .. } | Event::Recv { kind, from: peer, .. } => {
@@ -112,6 +125,7 @@ fn describe(event: &Event) -> (u8, Option<Node>) {
         Event::ShardSend { to: peer, .. } | Event::ShardRecv { from: peer, .. } => (0, Some(*peer)),
         Event::RpcSend { to: peer, method, is_reply, .. }
         | Event::RpcRecv { from: peer, method, is_reply, .. } => {
+            // The lowest bit distinguishes a method's replies from its requests.
             (name_detail(method) ^ u8::from(*is_reply), Some(*peer))
         }
         Event::Logged { name, .. } => (name_detail(name), None),
@@ -125,6 +139,7 @@ fn describe(event: &Event) -> (u8, Option<Node>) {
 }
 
 impl Events {
+    /// Notes the type of a node's event, and runs the reactions that have waited for it.
     pub(crate) fn observe(&self, record: &Record) {
         let node = record.at.node;
         if matches!(node, Node::Net | Node::Run) || matches!(record.event, Event::Printed { .. }) {
@@ -139,15 +154,16 @@ impl Events {
                 self.seen_types.borrow_mut().push(event);
             }
 
-            state.pending_triggers.retain_mut(|(trigger, reaction)| {
+            // Count the event for each matching trigger, and remove those that are complete.
+            for (trigger, reaction) in &mut state.pending_triggers {
                 if trigger.event == event && trigger.at.contains(record) {
                     trigger.count -= 1;
                 }
                 if trigger.count == 0 {
                     reaction.run(Occurrence { node, peer });
                 }
-                trigger.count > 0
-            });
+            }
+            state.pending_triggers.retain(|(trigger, _)| trigger.count > 0);
         });
     }
 
@@ -180,7 +196,7 @@ impl Events {
         });
     }
 
-    /// Releases all messages that are held.
+    /// Releases all messages that are held, and drops the alarms that no task waits for.
     pub(crate) fn release_all(&self) {
         for state in self.by_action.borrow_mut().iter_mut() {
             state.pending_triggers.retain(|(_, reaction)| match reaction {

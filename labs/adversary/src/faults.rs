@@ -34,7 +34,9 @@ pub(crate) enum Fault {
 pub(crate) enum Damage {
     Down(Server),
     Paused(Server),
+    /// The link from the first server to the second is cut.
     Cut(Server, Server),
+    /// The link from the first server to the second is slow.
     Slow(Server, Server),
     /// The server counts as faulty.
     Blame(Server),
@@ -113,14 +115,20 @@ impl Adversary {
                 None => links(&[victim], &self.dice.sample(&others, 1..=1), Damage::Cut),
             },
             Fault::Partition => {
+                // Draw the servers that join the victim, who together are not a majority.
                 let ally_count = (group.len() as u64 / 2).saturating_sub(1);
                 let mut side = self.dice.sample(&others, ally_count..=ally_count);
+
+                // The peer replaces the first of them. If it was also drawn as a later one, it is
+                // now listed twice, and the side has one server fewer. Correcting this would change
+                // graded runs.
                 if let Some(ally) = side.first_mut()
                     && let Some(peer) = peer
                 {
                     *ally = peer;
                 }
                 side.push(victim);
+
                 let rest: Vec<Server> =
                     others.into_iter().filter(|other| !side.contains(other)).collect();
                 victims = side;
@@ -154,6 +162,7 @@ impl Adversary {
         }
     }
 
+    /// Ends a fault. Each of its damages is undone unless another fault still causes it.
     pub(crate) fn repair(&self, damages: &[Damage]) {
         for damage in damages {
             let mut active = self.faults.active.borrow_mut();

@@ -26,15 +26,27 @@ impl Adversary {
     /// Whether the model allows a fault of these servers now.
     pub(crate) fn allows(&self, fault: Fault, victims: &[Server]) -> bool {
         let FaultModel { max_faulty, max_crashed, spared } = &*self.model.borrow();
-        let is_down = |server: &Server| !self.sim.is_up((*server).into());
-        let is_within = |limit: &Option<usize>, is_counted: &dyn Fn(&Server) -> bool| {
-            let servers = self.target.groups.iter().flatten();
-            let counted = servers.filter(|server| victims.contains(server) || is_counted(server));
-            limit.is_none_or(|limit| counted.count() <= limit)
-        };
-        !victims.iter().any(|victim| spared.contains(victim))
-            && is_within(max_faulty, &|server| is_down(server) || self.is_faulty(*server))
-            && (!matches!(fault, Fault::Crash | Fault::PowerFailure)
-                || is_within(max_crashed, &is_down))
+        if victims.iter().any(|victim| spared.contains(victim)) {
+            return false;
+        }
+
+        // Count the servers that would be faulty, and those that would be down, after this fault.
+        let mut faulty_count = 0;
+        let mut down_count = 0;
+        for &server in self.target.groups.iter().flatten() {
+            let would_be_down = victims.contains(&server) || !self.sim.is_up(server.into());
+            if would_be_down {
+                down_count += 1;
+            }
+            if would_be_down || self.is_faulty(server) {
+                faulty_count += 1;
+            }
+        }
+
+        if max_faulty.is_some_and(|max| faulty_count > max) {
+            return false;
+        }
+        let is_crash = matches!(fault, Fault::Crash | Fault::PowerFailure);
+        !is_crash || max_crashed.is_none_or(|max| down_count <= max)
     }
 }

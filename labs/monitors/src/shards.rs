@@ -19,10 +19,17 @@ pub struct Attempts {
     pub is_executed: bool,
 }
 
+/// A shard's status after the log entry with this index.
+struct StatusAt {
+    index: Index,
+    status: ShardStatus,
+}
+
+/// What the trace has shown about shards, clients and controllers.
 #[derive(Default)]
 pub struct Observer {
-    /// The status of each shard in each group, after the entry with this index.
-    statuses: SortedMap<(Shard, GroupId), (Index, ShardStatus)>,
+    /// The latest known status of each shard in each group.
+    statuses: SortedMap<(Shard, GroupId), StatusAt>,
     pub clients: SortedMap<Node, Attempts>,
     /// The groups of each configuration that has been current.
     pub configs: SortedMap<u64, BTreeSet<GroupId>>,
@@ -39,7 +46,7 @@ pub struct Observer {
     pub ballots: SortedMap<GroupId, Ballots>,
 }
 
-/// Returns the group of a server.
+/// Returns the group of a server, which is the tens digit of its number.
 fn group_of(node: Node) -> Option<GroupId> {
     node.server().map(|server| GroupId(server.0 / 10))
 }
@@ -110,25 +117,29 @@ impl Observer {
             }
             Event::Executed { op, outcome, .. } if outcome.is_ok() => {
                 let attempts = self.clients.get_mut(&Node::Client(op.client_id));
-                if let Some(attempts) = attempts {
-                    attempts.is_executed |= attempts.op == *op;
+                if let Some(attempts) = attempts
+                    && attempts.op == *op
+                {
+                    attempts.is_executed = true;
                 }
             }
             _ => {}
         }
     }
 
+    /// Records a server's status of a shard, unless its group has reported a later one.
     fn record_status(&mut self, server: Node, index: Index, shard: Shard, status: ShardStatus) {
         let Some(group) = group_of(server) else { return };
-        let latest = self.statuses.get_or_insert_with((shard, group), || (index, status));
-        if index > latest.0 {
-            *latest = (index, status);
+        let latest =
+            self.statuses.get_or_insert_with((shard, group), || StatusAt { index, status });
+        if index > latest.index {
+            *latest = StatusAt { index, status };
         }
     }
 
     fn with_status(&self, shard: Shard, expected: ShardStatus) -> Option<GroupId> {
         let mut groups = self.statuses.range((shard, GroupId(0))..=(shard, GroupId(u8::MAX)));
-        groups.find(|(_, (_, status))| *status == expected).map(|((_, group), _)| *group)
+        groups.find(|(_, latest)| latest.status == expected).map(|((_, group), _)| *group)
     }
 
     /// Returns what a client has done for its last operation.
@@ -144,14 +155,16 @@ impl Observer {
     /// Whether every group holds only its shards in this configuration.
     pub fn holds_only(&self, config: &ShardConfig) -> bool {
         let mut held_shards =
-            self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
+            self.statuses.iter().filter(|(_, latest)| latest.status != ShardStatus::Absent);
         held_shards.all(|((shard, group), _)| config.owners[*shard] == *group)
     }
 
     /// Says where a shard is that has not reached group `to`.
     pub fn whereabouts(&self, shard: Shard, to: GroupId) -> String {
-        let is_installed =
-            matches!(self.statuses.get(&(shard, to)), Some((_, ShardStatus::Frozen)));
+        let is_installed = self
+            .statuses
+            .get(&(shard, to))
+            .is_some_and(|latest| latest.status == ShardStatus::Frozen);
         match (self.serving(shard), self.with_status(shard, ShardStatus::Frozen)) {
             (None, _) if is_installed => {
                 format!("{to} has installed shard {shard}, but does not serve it")

@@ -3,18 +3,25 @@
 use labrpc::schema::{Event, Index, Record, Server};
 use raftlab_types::sorted::SortedMap;
 
-/// The snapshots of each server, in order: the last index of each, and whether the server took it
-/// itself.
+use Snapshot::{Restored, Taken};
+
+/// The snapshots of each server, in order.
 #[derive(Default)]
 pub struct SnapshotHistory {
-    by_server: SortedMap<Server, Vec<(Index, bool)>>,
+    by_server: SortedMap<Server, Vec<Snapshot>>,
+}
+
+/// How a server got a snapshot, and the last index that it covers.
+enum Snapshot {
+    Taken(Index),
+    Restored(Index),
 }
 
 impl SnapshotHistory {
     pub fn observe(&mut self, record: &Record) {
         let snapshot = match record.event {
-            Event::SnapshotTaken { index, .. } => (index, true),
-            Event::StateRestored { index, .. } => (index, false),
+            Event::SnapshotTaken { index, .. } => Taken(index),
+            Event::StateRestored { index, .. } => Restored(index),
             _ => return,
         };
         if let Some(server) = record.server() {
@@ -26,7 +33,7 @@ impl SnapshotHistory {
     pub fn is_regular(&self, server: Server) -> bool {
         self.by_server
             .get(&server)
-            .is_some_and(|snapshots| matches!(snapshots[..], [.., (_, true), (_, true)]))
+            .is_some_and(|snapshots| matches!(snapshots[..], [.., Taken(_), Taken(_)]))
     }
 
     /// Describes a server's snapshots, as a sentence. `commit` is its commit index.
@@ -34,11 +41,11 @@ impl SnapshotHistory {
         let snapshots = self.by_server.get(&server).map_or(&[][..], Vec::as_slice);
         let history = match snapshots {
             [] => "It has never taken a snapshot".to_owned(),
-            [.., (index, false)] => {
+            [.., Restored(index)] => {
                 format!("It has not taken a snapshot since it restored one up to entry {index}")
             }
-            [(index, true)] => format!("It took one snapshot, up to entry {index}, and none since"),
-            [.., (before, _), (last, true)] => {
+            [Taken(index)] => format!("It took one snapshot, up to entry {index}, and none since"),
+            [.., Taken(before) | Restored(before), Taken(last)] => {
                 format!(
                     "It has taken {} snapshots, the last two up to entries {before} and {last}",
                     snapshots.len()

@@ -17,13 +17,19 @@ pub struct Unanswered {
 struct PendingOp {
     /// The servers that have received the operation but not responded, in order of arrival.
     pending_servers: Vec<(Server, Stamp)>,
-    /// How often each server has refused it, and the record of the last refusal.
-    refusals: SortedMap<Server, (u32, Option<Stamp>)>,
+    refusals: SortedMap<Server, Refusals>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
     /// The record in which the client received a response, unless it has sent the request again
     /// since.
     response: Option<Stamp>,
+}
+
+/// One server's refusals of one operation.
+#[derive(Default)]
+struct Refusals {
+    count: u32,
+    last: Option<Stamp>,
 }
 
 impl Unanswered {
@@ -32,15 +38,26 @@ impl Unanswered {
             self.pending.remove(op);
             return;
         }
-        let Some(server) = record.server() else {
-            if let Event::KvRecv { op, .. } | Event::KvSend { op, .. } = &record.event
-                && let Some(pending) = self.pending.get_mut(op)
-            {
-                pending.response =
-                    matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
-            }
-            return;
+        match record.server() {
+            Some(server) => self.observe_server(server, record),
+            None => self.observe_client(record),
+        }
+    }
+
+    /// Tracks whether a client's latest message about an operation is a response.
+    fn observe_client(&mut self, record: &Record) {
+        let (op, response) = match &record.event {
+            Event::KvRecv { op, .. } => (op, Some(record.at)),
+            Event::KvSend { op, .. } => (op, None),
+            _ => return,
         };
+        if let Some(pending) = self.pending.get_mut(op) {
+            pending.response = response;
+        }
+    }
+
+    /// Tracks which operations a server has received, answered, refused and executed.
+    fn observe_server(&mut self, server: Server, record: &Record) {
         match &record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
                 self.pending.get_or_default(*op).pending_servers.push((server, record.at));
@@ -58,7 +75,8 @@ impl Unanswered {
                     && let Some(pending) = self.pending.get_mut(op)
                 {
                     let refusals = pending.refusals.get_or_default(server);
-                    *refusals = (refusals.0 + 1, Some(record.at));
+                    refusals.count += 1;
+                    refusals.last = Some(record.at);
                 }
             }
             // The requests that a server had received before a crash are gone.
@@ -133,10 +151,15 @@ impl Unanswered {
     /// Describes the failure if servers do respond to an operation, but only with refusals. Names
     /// the server that has refused one most often.
     fn repeated_refusals(&self, within_ms: u64) -> Option<Expectation> {
-        let refusals = self.pending.iter().flat_map(|(op, pending)| {
-            pending.refusals.iter().map(move |(server, (count, at))| (*count, *op, *server, *at))
-        });
-        let (count, op, server, at) = refusals.max_by_key(|(count, ..)| *count)?;
+        let mut candidates = Vec::new();
+        for (op, pending) in self.pending.iter() {
+            for (server, refusals) in pending.refusals.iter() {
+                candidates.push((op, server, refusals));
+            }
+        }
+        let (op, server, refusals) =
+            candidates.into_iter().max_by_key(|(_, _, refusals)| refusals.count)?;
+        let count = refusals.count;
         if count <= 1 {
             return None;
         }
@@ -150,7 +173,7 @@ impl Unanswered {
                 "All servers are running and can reach each other, so the coordinator should have \
                  executed {op} and returned its result."
             ),
-            vec![Witness { at: at?, note: "the last refusal".to_owned() }],
+            vec![Witness { at: refusals.last?, note: "the last refusal".to_owned() }],
         ))
     }
 }

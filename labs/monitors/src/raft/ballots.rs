@@ -15,14 +15,22 @@ pub struct Ballots {
     leaders: SortedMap<Server, Term>,
 }
 
+/// The replies to one attempt to be elected.
 #[derive(Default)]
 struct Ballot {
     is_pre_vote: bool,
     term: Term,
     granted: Vec<Server>,
-    refused: Vec<(Server, Option<RejectReason>, Stamp)>,
+    refused: Vec<Refusal>,
     /// When the last reply was sent, in virtual nanoseconds.
     replied_ns: u64,
+}
+
+struct Refusal {
+    voter: Server,
+    /// `None` if the voter had no valid reason.
+    reason: Option<RejectReason>,
+    at: Stamp,
 }
 
 impl Ballots {
@@ -31,44 +39,46 @@ impl Ballots {
             self.leaders.remove(server_id);
         }
         let Some(server) = record.server() else { return };
-        match (&record.event, record.state) {
-            (Event::CoordElected { term, .. }, _) => {
-                self.leaders.insert(server, *term);
-                // An election that was won does not explain why there is no leader.
-                self.by_candidate.remove(&server);
-            }
-            (_, Some(state)) if state.role != Role::Leader => drop(self.leaders.remove(&server)),
-            _ => {}
+
+        // Track who believes that it leads.
+        if let Event::CoordElected { term, .. } = record.event {
+            self.leaders.insert(server, term);
+            // An election that was won does not explain why there is no leader.
+            self.by_candidate.remove(&server);
+        } else if record.state.is_some_and(|state| state.role != Role::Leader) {
+            self.leaders.remove(&server);
         }
 
-        let (candidate, is_pre_vote, term, refusal) = match record.event {
-            Event::PreVoteConfirm { candidate_server_id, term, .. } => {
-                (candidate_server_id, true, term, None)
-            }
-            Event::VoteConfirm { candidate_server_id, term, .. } => {
-                (candidate_server_id, false, term, None)
-            }
-            Event::PreVoteReject { candidate_server_id, term, reason, .. } => {
-                (candidate_server_id, true, term, Some(reason))
-            }
-            Event::VoteReject { candidate_server_id, term, reason, .. } => {
-                (candidate_server_id, false, term, Some(reason))
-            }
+        // Track the replies to other servers' attempts. A new request starts a new attempt.
+        match record.event {
             Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
                 self.by_candidate.remove(&server);
-                return;
             }
-            _ => return,
-        };
-        if candidate == server {
-            return;
+            Event::PreVoteConfirm { candidate_server_id: candidate, term, .. }
+            | Event::VoteConfirm { candidate_server_id: candidate, term, .. }
+                if candidate != server =>
+            {
+                self.update_ballot(candidate, term, record).granted.push(server);
+            }
+            Event::PreVoteReject { candidate_server_id: candidate, term, reason, .. }
+            | Event::VoteReject { candidate_server_id: candidate, term, reason, .. }
+                if candidate != server =>
+            {
+                let refusal = Refusal { voter: server, reason, at: record.at };
+                self.update_ballot(candidate, term, record).refused.push(refusal);
+            }
+            _ => {}
         }
+    }
+
+    /// Returns a candidate's ballot, after noting the kind, term and time of a reply.
+    fn update_ballot(&mut self, candidate: Server, term: Term, reply: &Record) -> &mut Ballot {
         let ballot = self.by_candidate.get_or_default(candidate);
-        (ballot.is_pre_vote, ballot.term, ballot.replied_ns) = (is_pre_vote, term, record.t_ns);
-        match refusal {
-            None => ballot.granted.push(server),
-            Some(reason) => ballot.refused.push((server, reason, record.at)),
-        }
+        ballot.is_pre_vote =
+            matches!(reply.event, Event::PreVoteConfirm { .. } | Event::PreVoteReject { .. });
+        ballot.term = term;
+        ballot.replied_ns = reply.t_ns;
+        ballot
     }
 
     /// Adds to a failure who believes that it leads. If none of `candidates` does, also adds the
@@ -78,11 +88,13 @@ impl Ballots {
         let attempts = self.by_candidate.iter().filter(|(server, _)| candidates.contains(server));
         let best = attempts
             .max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns));
-        if let Some((candidate, ballot)) = best.filter(|_| !has_leader) {
+        if !has_leader && let Some((candidate, ballot)) = best {
             failure.sentence += &format!(" {}", ballot.describe(*candidate));
-            let refusals = ballot.refused.iter().map(|(.., at)| *at);
-            failure.witnesses.extend(refusals.map(|at| Witness { at, note: "refused".to_owned() }));
+            for refusal in &ballot.refused {
+                failure.witnesses.push(Witness { at: refusal.at, note: "refused".to_owned() });
+            }
         }
+
         for (leader, term) in self.leaders.iter() {
             failure.sentence += &format!(" {leader} believes that it leads term {term}.");
         }
@@ -91,31 +103,33 @@ impl Ballots {
 }
 
 impl Ballot {
+    /// Describes the replies in a sentence. Consecutive refusals for the same reason are combined.
     fn describe(&self, candidate: Server) -> String {
-        let granted =
-            (!self.granted.is_empty()).then(|| format!("{} granted it", list(&self.granted)));
-        let refused = self.refused.chunk_by(|previous, next| previous.1 == next.1).map(|group| {
-            let reason = match group[0].1 {
-                Some(RejectReason::HigherTerm) => "because of a higher term",
-                Some(RejectReason::OtherVote) => "because of a vote for another server",
-                Some(RejectReason::LogBehind) => "because of a more up-to-date log",
-                Some(RejectReason::LiveLeader) => "because the leader was still alive",
-                Some(RejectReason::NotVoter) => {
-                    "although a non-voter must also vote when it is asked"
-                }
-                None => "although no leader was known and the log was up to date",
-            };
-            format!(
-                "{} refused {reason}",
-                list(&Vec::from_iter(group.iter().map(|(voter, ..)| *voter)))
-            )
-        });
-        let replies: Vec<String> = granted.into_iter().chain(refused).collect();
+        let mut replies = Vec::new();
+        if !self.granted.is_empty() {
+            replies.push(format!("{} granted it", list(&self.granted)));
+        }
+        for group in self.refused.chunk_by(|previous, next| previous.reason == next.reason) {
+            let voters: Vec<Server> = group.iter().map(|refusal| refusal.voter).collect();
+            replies.push(format!("{} refused {}", list(&voters), describe_reason(group[0].reason)));
+        }
+
         let kind = if self.is_pre_vote { "pre-vote" } else { "vote" };
         format!(
             "When {candidate} last asked for a {kind} in term {}, {}.",
             self.term,
             replies.join(", and ")
         )
+    }
+}
+
+fn describe_reason(reason: Option<RejectReason>) -> &'static str {
+    match reason {
+        Some(RejectReason::HigherTerm) => "because of a higher term",
+        Some(RejectReason::OtherVote) => "because of a vote for another server",
+        Some(RejectReason::LogBehind) => "because of a more up-to-date log",
+        Some(RejectReason::LiveLeader) => "because the leader was still alive",
+        Some(RejectReason::NotVoter) => "although a non-voter must also vote when it is asked",
+        None => "although no leader was known and the log was up to date",
     }
 }

@@ -41,11 +41,15 @@ impl Chunks {
                     *incoming =
                         IncomingSnapshot { last_index: upto, ..IncomingSnapshot::default() };
                 }
-                incoming.restarts += u64::from(offset == 0 && incoming.received_bytes > 0);
+                if offset == 0 && incoming.received_bytes > 0 {
+                    incoming.restarts += 1;
+                }
             }
             Event::Send { kind: Kind::InstallReply, says: Some(Says::Received(bytes)), .. } => {
                 let incoming = self.by_follower.get_or_default(server);
-                incoming.regressions += u64::from(bytes < incoming.received_bytes);
+                if bytes < incoming.received_bytes {
+                    incoming.regressions += 1;
+                }
                 incoming.received_bytes = bytes;
             }
             _ => {}

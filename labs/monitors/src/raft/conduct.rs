@@ -12,12 +12,12 @@ const NANOSECONDS_PER_MS: u64 = 1_000_000;
 const MIN_TIMEOUT_MS: u64 = 300;
 /// Over three times the longest election timeout, and the interval of the quorum check.
 const MAX_SILENCE_MS: u64 = 2_000;
-/// So many equal election timeouts in a row are no coincidence.
+/// This many equal election timeouts in a row show that they are not random.
 const MAX_EQUAL_TIMEOUTS: u32 = 8;
 
-/// Ten requests to each of four servers.
+/// The limit on requests in one election: ten to each of four servers.
 const MAX_VOTE_REQUESTS: u64 = 40;
-/// Enough for a binary search in any log of these tests.
+/// The limit on a [`Probe`]'s steps back, which allows a binary search in any log of these tests.
 const MAX_STEPS_BACK: u32 = 14;
 
 /// A record, and its time in virtual nanoseconds.
@@ -41,6 +41,14 @@ impl TimedStamp {
     }
 }
 
+/// A leader's search for the point where a follower's log matches its own.
+struct Probe {
+    /// The last `prevLogIndex` that it sent.
+    prev_index: Index,
+    /// How often that has decreased since it last increased.
+    steps_back: u32,
+}
+
 /// What is known about a server since it last started or resumed.
 struct ServerState {
     state: State,
@@ -50,9 +58,8 @@ struct ServerState {
     allowed_reset: TimedStamp,
     /// When each server last replied to this one while it was the leader.
     replies: SortedMap<Server, TimedStamp>,
-    /// The last `prevLogIndex` that it sent each follower in this role, and how often in a row that
-    /// has decreased.
-    probes: SortedMap<Server, (Index, u32)>,
+    /// Its search for the end of each follower's log, in this term and role.
+    probes: SortedMap<Server, Probe>,
     /// The number of vote and pre-vote requests since its last election timeout.
     vote_requests: u64,
 }
@@ -120,8 +127,9 @@ impl Conduct {
         Ok(())
     }
 
+    /// Checks that election timeouts vary. `timeout` is in nanoseconds.
     fn count_timeout(&mut self, timeout: u64, now: TimedStamp) -> ScenarioResult {
-        // The request is often the record that shows a change of role.
+        // Ignore a timeout of 0. It only means that this record has also changed the role.
         if timeout == 0 {
             return Ok(());
         }
@@ -163,14 +171,17 @@ impl ServerState {
         index: Index,
         now: TimedStamp,
     ) -> ScenarioResult {
-        let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
-        if index > *last {
-            *steps = 0;
-        } else if index < *last {
-            *steps += 1;
+        let probe =
+            self.probes.get_or_insert_with(to, || Probe { prev_index: index, steps_back: 0 });
+        if index > probe.prev_index {
+            probe.steps_back = 0;
+        } else if index < probe.prev_index {
+            probe.steps_back += 1;
         }
-        *last = index;
-        if *steps <= MAX_STEPS_BACK {
+        probe.prev_index = index;
+
+        let steps = probe.steps_back;
+        if steps <= MAX_STEPS_BACK {
             return Ok(());
         }
         Err(unmet(

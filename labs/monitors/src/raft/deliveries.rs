@@ -67,8 +67,9 @@ impl Deliveries {
         self.compare(server, position, &command);
         let history = &mut self.services.get_or_default(server).history;
         history.push(command);
-        (snapshot_interval > 0 && (position as u64).is_multiple_of(snapshot_interval))
-            .then(|| encode(history))
+        let is_snapshot_due =
+            snapshot_interval > 0 && (position as u64).is_multiple_of(snapshot_interval);
+        if is_snapshot_due { Some(encode(history)) } else { None }
     }
 
     /// Handles a snapshot.
@@ -80,6 +81,8 @@ impl Deliveries {
         self.services.insert(server, Service { history });
     }
 
+    /// Checks that a command was proposed, and that no other command was delivered at its position,
+    /// which counts from 1. The first delivery at a position defines the order.
     fn compare(&mut self, server: Server, position: usize, command: &[u8]) {
         let first = self.order.get(position - 1);
         let message = if !self.proposals.contains_key(command) {
@@ -87,8 +90,10 @@ impl Deliveries {
                 "{server} received the command {}, which no client had proposed.",
                 show(command)
             )
-        } else if first.is_some_and(|first| first != command) {
-            let first = first.map(|first| show(first)).unwrap_or_default();
+        } else if let Some(first) = first
+            && first != command
+        {
+            let first = show(first);
             format!(
                 "{server} received {} as command {position}, but another server received {first} \
                  at that position.",

@@ -12,17 +12,32 @@ const MAX_DELAY_NS: u64 = 100_000_000;
 /// nanoseconds.
 #[derive(Default)]
 pub struct Heartbeats {
-    /// For each pair of servers, the term and time of the last AppendEntries message sent.
-    sent: SortedMap<(Server, Server), (Term, u64)>,
-    /// For each server, the sender and time of the last AppendEntries message received.
-    received: SortedMap<Server, (Server, u64)>,
+    /// The last AppendEntries message from each leader to each follower.
+    sent: SortedMap<(Server, Server), Sent>,
+    /// The last AppendEntries message that each server has received.
+    received: SortedMap<Server, Received>,
     /// For each leader, the time of the last reply from each other server.
     replies: SortedMap<Server, SortedMap<Server, u64>>,
     /// The last election timeout of each server.
     timeouts: SortedMap<Server, Timeout>,
-    /// For each server, the last peer that granted it a pre-vote despite having a live leader, and
-    /// that leader.
-    improper_pre_votes: SortedMap<Server, (Server, Server)>,
+    /// The last improper pre-vote that each candidate was granted.
+    improper_pre_votes: SortedMap<Server, ImproperPreVote>,
+}
+
+struct Sent {
+    term: Term,
+    t_ns: u64,
+}
+
+struct Received {
+    leader: Server,
+    t_ns: u64,
+}
+
+/// A pre-vote that a server granted although it had a live leader.
+struct ImproperPreVote {
+    voter: Server,
+    leader: Server,
 }
 
 /// An election timeout: when it fired, which leader the server had last heard from and when, and
@@ -38,26 +53,30 @@ impl Heartbeats {
     pub fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
-                self.sent.insert((server, to), (term, record.t_ns));
+                self.sent.insert((server, to), Sent { term, t_ns: record.t_ns });
             }
             Event::Recv { kind: Kind::AppendRequest, from, .. } => {
-                self.received.insert(server, (from, record.t_ns));
+                self.received.insert(server, Received { leader: from, t_ns: record.t_ns });
             }
             Event::Recv { kind: Kind::AppendReply, from, .. } => {
                 self.replies.get_or_default(server).insert(from, record.t_ns);
             }
             Event::CoordFail { .. } => {
-                let Some(&(leader, received_ns)) = self.received.get(&server) else { return };
-                let sent = self.sent.get(&(leader, server)).map_or(0, |(_, sent)| *sent);
+                let Some(&Received { leader, t_ns: received_ns }) = self.received.get(&server)
+                else {
+                    return;
+                };
+                let sent_ns = self.sent.get(&(leader, server)).map_or(0, |sent| sent.t_ns);
                 self.timeouts.insert(
                     server,
-                    Timeout { fired_ns: record.t_ns, leader, received_ns, sent_ns: sent },
+                    Timeout { fired_ns: record.t_ns, leader, received_ns, sent_ns },
                 );
             }
             Event::PreVoteConfirm { candidate_server_id, .. } => {
                 let leader = record.state.and_then(|state| state.leader_id);
                 if let Some(leader) = leader {
-                    self.improper_pre_votes.insert(candidate_server_id, (server, leader));
+                    self.improper_pre_votes
+                        .insert(candidate_server_id, ImproperPreVote { voter: server, leader });
                 }
             }
             _ => {}
@@ -67,15 +86,13 @@ impl Heartbeats {
     /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was
     /// alive.
     pub fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
-        self.improper_pre_votes
-            .get(&candidate)
-            .filter(|(_, to)| *to == leader)
-            .map(|(voter, _)| *voter)
+        let pre_vote = self.improper_pre_votes.get(&candidate)?;
+        if pre_vote.leader == leader { Some(pre_vote.voter) } else { None }
     }
 
     /// Returns whether the leader has sent that server an AppendEntries message in this term.
     pub fn has_sent(&self, leader: Server, to: Server, term: Term) -> bool {
-        self.sent.get(&(leader, to)).is_some_and(|(last, _)| *last == term)
+        self.sent.get(&(leader, to)).is_some_and(|sent| sent.term == term)
     }
 
     /// Returns the servers that have replied to the leader since `since_ns`.
@@ -96,7 +113,10 @@ impl Heartbeats {
     ) -> Option<u64> {
         let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
         let is_lost = timeout.sent_ns > timeout.received_ns + MAX_DELAY_NS;
-        (now_ns - timeout.fired_ns <= within_ms * 1_000_000 && !is_lost)
-            .then(|| (timeout.fired_ns - timeout.received_ns) / 1_000_000)
+        let is_recent = now_ns - timeout.fired_ns <= within_ms * 1_000_000;
+        if is_lost || !is_recent {
+            return None;
+        }
+        Some((timeout.fired_ns - timeout.received_ns) / 1_000_000)
     }
 }

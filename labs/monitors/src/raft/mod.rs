@@ -36,7 +36,8 @@ pub struct Tally {
     pub chunks: RefCell<Chunks>,
     pub ballots: RefCell<Ballots>,
     pub last_calls: RefCell<LastCalls>,
-    /// The number of AppendEntries messages with entries and the number without.
+    /// The number of AppendEntries messages with entries and the number without. Empty messages
+    /// at the start of the log are not counted.
     pub appends: Cell<(u64, u64)>,
     pub installs: Cell<u64>,
     /// The last index of the snapshot from which each server last started.
@@ -65,11 +66,13 @@ impl Tally {
         self.heartbeats.borrow_mut().observe(server, record);
         self.chunks.borrow_mut().observe(server, record);
         self.last_calls.borrow_mut().observe(server, record);
+
         let mut requests = self.requests.borrow_mut();
         match record.event {
             // An attempt starts when the election timer fires.
             Event::CoordFail { .. } => {
-                requests.get_or_default(server).0 = 0;
+                let (count, _) = requests.get_or_default(server);
+                *count = 0;
                 self.timeouts.borrow_mut().get_or_default(server).push(record.t_ns);
             }
             Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
@@ -90,11 +93,11 @@ impl Tally {
                     *first = prev_index.saturating_add(1).min(*first);
                 }
                 let (with_entries, without_entries) = self.appends.get();
-                self.appends.set(match (entries.is_empty(), prev_index) {
-                    (false, _) => (with_entries + 1, without_entries),
-                    (true, 0) => (with_entries, without_entries),
-                    (true, _) => (with_entries, without_entries + 1),
-                });
+                if !entries.is_empty() {
+                    self.appends.set((with_entries + 1, without_entries));
+                } else if prev_index > 0 {
+                    self.appends.set((with_entries, without_entries + 1));
+                }
             }
             _ => {}
         }

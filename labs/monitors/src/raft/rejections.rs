@@ -9,7 +9,7 @@
 //! sent. The two kinds of record appear in the same order.
 
 use labrpc::schema::{EntryId, Event, Kind, Record, Says, Stamp};
-use raftlab_types::sorted::SortedMap;
+use raftlab_types::sorted::{SortedMap, distinct};
 use raftlab_types::{Index, Server, Term};
 use std::collections::VecDeque;
 
@@ -23,11 +23,18 @@ pub struct Rejections {
     current_guess: SortedMap<Server, Option<Index>>,
     /// The guesses that each follower rejected in each term.
     rejected: SortedMap<(Server, Term), Vec<Index>>,
-    /// For each follower, how many of its hints allowed the leader to skip entries, and how many
-    /// did not.
-    hints: SortedMap<Server, (u64, u64)>,
+    hints: SortedMap<Server, Hints>,
 }
 
+/// The hints in one follower's rejections.
+#[derive(Default)]
+struct Hints {
+    /// The number that allowed the leader to skip entries.
+    useful: u64,
+    useless: u64,
+}
+
+/// The messages from one leader to one follower.
 #[derive(Default)]
 struct Link {
     /// The leader's incarnation and term.
@@ -36,39 +43,49 @@ struct Link {
     sent: SortedMap<Index, ()>,
     /// For each message that has not been sent yet, its previous index if that is a guess.
     unsent_guesses: VecDeque<Option<Index>>,
-    /// The guesses that have been sent.
+    /// The guesses that have been sent, by the record of their message.
     guesses: SortedMap<Stamp, Index>,
 }
 
 impl Rejections {
     pub fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
+            // The leader creates a message.
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
-                link.unsent_guesses.push_back(
-                    (prev_index > 0 && !link.sent.contains_key(&prev_index)).then_some(prev_index),
-                );
+                let is_guess = prev_index > 0 && !link.sent.contains_key(&prev_index);
+                link.unsent_guesses.push_back(if is_guess { Some(prev_index) } else { None });
                 for EntryId(index, ..) in entries {
                     link.sent.insert(*index, ());
                 }
             }
+            // The leader sends its oldest unsent message.
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
                 if let Some(Some(guess)) = link.unsent_guesses.pop_front() {
                     link.guesses.insert(record.at, guess);
                 }
             }
+            // A server starts to handle a message. Its cause is the record of its sending.
             Event::Recv { kind, from, .. } => {
-                let link = self.links.get(&(from, server)).filter(|_| kind == Kind::AppendRequest);
-                let guess = link
-                    .zip(record.cause)
-                    .and_then(|(link, cause)| link.guesses.get(&cause).copied());
+                let mut guess = None;
+                if kind == Kind::AppendRequest
+                    && let Some(link) = self.links.get(&(from, server))
+                    && let Some(sent_at) = record.cause
+                {
+                    guess = link.guesses.get(&sent_at).copied();
+                }
                 self.current_guess.insert(server, guess);
             }
+            // The follower replies with a hint.
             Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
                 let Some(Some(guess)) = self.current_guess.get(&server) else { return };
-                let (useful_hints, useless_hints) = self.hints.get_or_default(server);
-                *if from < *guess { useful_hints } else { useless_hints } += 1;
+                let hints = self.hints.get_or_default(server);
+                if from < *guess {
+                    hints.useful += 1;
+                } else {
+                    hints.useless += 1;
+                }
             }
             // A rejection caused by a stale term says nothing about the logs.
             Event::AppendReject { term, .. }
@@ -99,9 +116,7 @@ impl Rejections {
 
     /// Returns whether few of this follower's hints allowed the leader to skip entries.
     pub fn gives_useless_hints(&self, follower: Server) -> bool {
-        self.hints
-            .get(&follower)
-            .is_none_or(|(useful_hints, useless_hints)| useful_hints < useless_hints)
+        self.hints.get(&follower).is_none_or(|hints| hints.useful < hints.useless)
     }
 
     /// Returns the number of different guesses in the term in which this follower rejected the
@@ -109,8 +124,6 @@ impl Rejections {
     pub fn positions(&self, follower: Server) -> u64 {
         let terms = self.rejected.iter().filter(|((server, _), _)| *server == follower);
         let worst = terms.map(|(_, guesses)| guesses).max_by_key(|guesses| guesses.len());
-        worst.map_or(0, |guesses| {
-            SortedMap::from_iter(guesses.iter().map(|guess| (*guess, ()))).iter().len() as u64
-        })
+        worst.map_or(0, |guesses| distinct(guesses.clone()).len() as u64)
     }
 }
