@@ -28,11 +28,15 @@ pub fn sort_in_book_order<T>(root: &Path, items: &mut [T], test_of: impl Fn(&T) 
 
 /// Returns the index of the first step after which the test passes.
 fn step(chapter: &str, test: &str) -> usize {
-    let is_passing = |rest: &str| {
-        let claim: String = rest.lines().take_while(|line| !line.is_empty()).collect();
-        let is_named = claim.split('`').skip(1).step_by(2).any(|name| test.starts_with(name));
-        let is_inverted = claim.starts_with("everything else") || claim.starts_with("all but");
-        is_named != is_inverted
-    };
-    chapter.split(STEP_END).skip(1).position(is_passing).unwrap_or(usize::MAX)
+    let mut claims = chapter.split(STEP_END).skip(1);
+    claims.position(|text| claims_test(text, test)).unwrap_or(usize::MAX)
+}
+
+/// Returns whether the paragraph at the start of `text` says that the test passes. It lists
+/// prefixes of tests in backticks, which are either those that pass or the exceptions.
+fn claims_test(text: &str, test: &str) -> bool {
+    let claim: String = text.lines().take_while(|line| !line.is_empty()).collect();
+    let is_named = claim.split('`').skip(1).step_by(2).any(|prefix| test.starts_with(prefix));
+    let lists_exceptions = claim.starts_with("everything else") || claim.starts_with("all but");
+    if lists_exceptions { !is_named } else { is_named }
 }

@@ -62,7 +62,11 @@ pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
 
 /// Returns the rows that quote the exchange, if this is a [`breach`].
 pub(crate) fn quotes(expectation: &Expectation) -> Option<Vec<(&'static str, String)>> {
-    let lines = expectation.line.as_ref().filter(|_| expectation.source == PROTOCOL)?;
+    if expectation.source != PROTOCOL {
+        return None;
+    }
+    // `breach` has stored one quote per line: its label, a tab, and its text.
+    let lines = expectation.line.as_ref()?;
     let mut rows = Vec::new();
     for (label, text) in lines.lines().filter_map(|line| line.split_once('\t')) {
         let label = QUOTE_LABELS.into_iter().find(|known| *known == label).unwrap_or_default();

@@ -3,7 +3,6 @@
 
 use crate::judge::{Failure, Focus};
 use crate::scenario::Run;
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::story::{Story, shard_of_failure};
 use tracecheck::{ColumnOptions, Witness, columns_of_run};
@@ -13,6 +12,8 @@ use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 pub(crate) const MAX_LINES: usize = 22;
 /// Number of context rows in addition to the witnesses.
 const CONTEXT_ROWS: usize = 6;
+/// The same if the rule has chosen context itself. Further rows are mostly about other operations.
+const EXTRA_CONTEXT_ROWS: usize = 2;
 /// Number of rows that [`Focus::LastEvents`] shows.
 const LAST_EVENTS: usize = 8;
 
@@ -54,28 +55,12 @@ pub(crate) fn render_shard_history(run: &Run, failure: &Failure, width: usize) -
 /// Renders the table, at most `width` characters wide and, unless its witnesses need more,
 /// `max_lines` long. Returns an empty string if there is nothing to show.
 pub(crate) fn render(run: &Run, focus: &Focus, width: usize, max_lines: usize) -> String {
-    let (mut selected, witnesses) = match focus {
-        Focus::Nothing => return String::new(),
-        Focus::Witnesses(witnesses) => {
-            (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..]))
-        }
-        Focus::LastChanges(witnesses) => {
-            let (mut selected, remaining) = last_changes(run, witnesses).unwrap_or_else(|| {
-                (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..]))
-            });
-            if witnesses.is_empty() {
-                selected.extend(unanswered(&run.records));
-            }
-            (selected, remaining)
-        }
-        Focus::Request(witnesses) => {
-            let found = positions(&run.records, witnesses.iter().map(|witness| witness.at));
-            (found.into_values().collect(), Cow::Borrowed(&witnesses[..]))
-        }
-        Focus::LastEvents(node) => (last_events(&run.records, *node), Cow::Borrowed(&[][..])),
+    let Some(Selection { rows: mut selected, witnesses }) = select(run, focus) else {
+        return String::new();
     };
     selected.extend(print_positions(&run.records).rev().take(MAX_PRINTS));
     let mut text = draw(run, &selected, &witnesses, width);
+
     // If the table is too long, drop the earliest rows that are not witnesses.
     let is_witness =
         |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
@@ -88,6 +73,39 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize, max_lines: usize) -
     text
 }
 
+/// The content of a table.
+struct Selection {
+    /// The positions of the records to show.
+    rows: BTreeSet<usize>,
+    /// The witnesses whose notes are shown.
+    witnesses: Vec<Witness>,
+}
+
+/// Selects the rows for a focus. Returns `None` if the report has no table.
+fn select(run: &Run, focus: &Focus) -> Option<Selection> {
+    let records = &run.records;
+    let (rows, witnesses) = match focus {
+        Focus::Nothing => return None,
+        Focus::Witnesses(witnesses) => (with_context(records, witnesses), witnesses.clone()),
+        Focus::LastChanges(witnesses) => {
+            let mut selection = last_changes(run, witnesses).unwrap_or_else(|| Selection {
+                rows: with_context(records, witnesses),
+                witnesses: witnesses.clone(),
+            });
+            if witnesses.is_empty() {
+                selection.rows.extend(unanswered(records));
+            }
+            return Some(selection);
+        }
+        Focus::Request(witnesses) => {
+            let found = positions(records, witnesses.iter().map(|witness| witness.at));
+            (found.into_values().collect(), witnesses.clone())
+        }
+        Focus::LastEvents(node) => (last_events(records, *node), Vec::new()),
+    };
+    Some(Selection { rows, witnesses })
+}
+
 /// Returns the witnesses, the sends that caused them, and the rows before them on the same nodes.
 fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     let annotated_witnesses = witnesses.iter().filter(|witness| !witness.note.is_empty());
@@ -95,16 +113,20 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     if witness_indexes.is_empty() {
         return last_events(records, None);
     }
+
+    // Select all witnesses, the sends that caused them, and the restarts that follow them.
     let causes = witness_indexes.values().filter_map(|index| records[*index].cause);
     let mut selected: BTreeSet<usize> = positions(records, causes).values().copied().collect();
     selected.extend(positions(records, witnesses.iter().map(|witness| witness.at)).values());
     selected.extend(restarts(records, &witness_indexes));
-    // The last witness matters most, so its context is added first.
+
+    // Add the preceding rows of each witness's node, starting with the last witness, which matters
+    // most. A witness without a note is context that the rule has chosen.
+    let has_own_context = witnesses.iter().any(|witness| witness.note.is_empty());
+    let mut rows_left = if has_own_context { EXTRA_CONTEXT_ROWS } else { CONTEXT_ROWS };
     let rows_per_witness = (CONTEXT_ROWS / witness_indexes.len()).max(1);
-    // If the rule has chosen the context, the other rows are mostly about other operations.
-    let mut rows_left =
-        if witnesses.iter().any(|witness| witness.note.is_empty()) { 2 } else { CONTEXT_ROWS };
-    for index in witness_indexes.values().copied().collect::<BTreeSet<_>>().into_iter().rev() {
+    let witness_rows: BTreeSet<usize> = witness_indexes.into_values().collect();
+    for index in witness_rows.into_iter().rev() {
         let node = records[index].at.node;
         let is_context = |index: &usize| {
             records[*index].at.node == node
@@ -146,10 +168,7 @@ fn next_restart(records: &[Record], node: Node, from: usize) -> Option<(usize, u
 ///
 /// These changes explain an unmet expectation. Rejected: the last events, which are heartbeats. For
 /// the same reason, a witness that is merely its server's last record is omitted.
-fn last_changes<'a>(
-    run: &Run,
-    witnesses: &'a [Witness],
-) -> Option<(BTreeSet<usize>, Cow<'a, [Witness]>)> {
+fn last_changes(run: &Run, witnesses: &[Witness]) -> Option<Selection> {
     let records = &run.records;
     let witness_indexes = positions(records, witnesses.iter().map(|witness| witness.at));
     let nodes: BTreeSet<Node> = witness_indexes.keys().map(|at| at.node).collect();
@@ -175,7 +194,7 @@ fn last_changes<'a>(
             selected.extend(before.take(ROWS_BEFORE + 1));
         }
     }
-    Some((selected, Cow::Owned(relevant_witnesses)))
+    Some(Selection { rows: selected, witnesses: relevant_witnesses })
 }
 
 /// Returns the last changes on clients and on these nodes, or on all nodes if there are none, as
@@ -238,22 +257,17 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
 }
 
 /// Returns whether this record shows an actual or attempted role change, or a log change. If the
-/// run `has_clients` clients, request progress counts instead of log changes.
+/// run has clients, request progress counts instead of log changes.
 fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
-    let record = &records[index];
-    let mut step = records[index + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
-    let mut is_last_of_step = |predicate: fn(&Event) -> bool| {
-        !step.any(|next| next.at.node == record.at.node && predicate(&next.event))
-    };
-    match &record.event {
+    match &records[index].event {
         // A candidacy implies the preceding timeout, and the last commit of a step implies the
         // earlier ones.
-        Event::CoordFail { .. } => is_last_of_step(|next| {
+        Event::CoordFail { .. } => is_last_of_step(records, index, |next| {
             matches!(next, Event::PreVoteRequest { .. } | Event::Proposal { .. })
         }),
         Event::CoordCommit { .. } | Event::ServerCommit { .. } => {
             !has_clients
-                && is_last_of_step(|next| {
+                && is_last_of_step(records, index, |next| {
                     matches!(next, Event::CoordCommit { .. } | Event::ServerCommit { .. })
                 })
         }
@@ -274,6 +288,13 @@ fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
         Event::KvslibStart { .. } | Event::KvslibStop { .. } => false,
         event => event.action().trace() == Trace::Ktrace,
     }
+}
+
+/// Returns whether the node of this record has no later event of this kind at the same instant.
+fn is_last_of_step(records: &[Record], index: usize, is_of_kind: fn(&Event) -> bool) -> bool {
+    let record = &records[index];
+    let mut step = records[index + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
+    !step.any(|next| next.at.node == record.at.node && is_of_kind(&next.event))
 }
 
 /// Returns the positions of the lines that the code printed.

@@ -91,9 +91,10 @@ pub fn is_retry() -> bool {
 
 /// Returns what a command needs in order to use the same program.
 pub fn option() -> String {
-    match command().filter(|_| std::env::var_os(OPTION_VAR).is_some()) {
-        Some(command) => format!(" --core {}", shell_word(command)),
-        None => String::new(),
+    let is_from_option = std::env::var_os(OPTION_VAR).is_some();
+    match command() {
+        Some(command) if is_from_option => format!(" --core {}", shell_word(command)),
+        _ => String::new(),
     }
 }
 

@@ -10,12 +10,23 @@ use tracecheck::escape_control;
 
 /// Longer collections are reduced to their length.
 const MAX_ITEMS: usize = 9;
+/// Lists with a longer text are reduced to their length.
 const MAX_LIST_CHARS: usize = 30;
+/// Maximum number of runs of similar structs in the summary of a list.
 const MAX_RUNS: usize = 3;
 /// Maximum length of the input and of a changed field.
 const MAX_ROW_CHARS: usize = 250;
-/// Maximum length of an unchanged field, and of all of them together.
-const MAX_UNCHANGED_CHARS: (usize, usize) = (170, 380);
+/// Maximum length of an unchanged field.
+const MAX_UNCHANGED_FIELD_CHARS: usize = 170;
+/// Maximum length of all unchanged fields together.
+const MAX_UNCHANGED_ROW_CHARS: usize = 380;
+
+/// A field of a struct or an entry of a map, as `Debug` prints it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Field<'a> {
+    name: &'a str,
+    value: &'a str,
+}
 
 /// Returns the rows of the report.
 pub(crate) fn render(step: &StepFields) -> String {
@@ -26,24 +37,27 @@ pub(crate) fn render(step: &StepFields) -> String {
     };
     let mut out = String::new();
     append_row(&mut out, "fields", &caption);
-    let name = parse(input).filter(|input| input.open == '{').map_or("", |input| input.name);
-    let sender = fields(input).into_iter().find(|(name, _)| *name == "from").map(|field| field.1);
-    let input = format!("input: {name} {}", shorten(input)).replace("  ", " ");
-    append_row(&mut out, "", &truncate(&input, MAX_ROW_CHARS));
 
-    let initial = fields(initial);
-    let after = fields(after.as_ref().unwrap_or(before));
+    // Show the input. It keeps the name of its struct, which `shorten` removes.
+    let name = parse(input).filter(|input| input.open == '{').map_or("", |input| input.name);
+    let input_row = format!("input: {name} {}", shorten(input)).replace("  ", " ");
+    append_row(&mut out, "", &truncate(&input_row, MAX_ROW_CHARS));
+
+    // Give each changed field a row, and collect the others for one last row.
+    let sender = fields(input).iter().find(|field| field.name == "from").map(|field| field.value);
+    let initial_fields = fields(initial);
+    let new_fields = fields(after.as_ref().unwrap_or(before));
     let mut unchanged = Vec::new();
-    for ((name, old), (_, new)) in fields(before).into_iter().zip(after) {
-        let text = format!("{name}: {}", compare(old, new, sender));
-        if old != new {
+    for (old, new) in fields(before).into_iter().zip(new_fields) {
+        let text = format!("{}: {}", old.name, compare(old.value, new.value, sender));
+        if old.value != new.value {
             append_marked_row(&mut out, &truncate(&text, MAX_ROW_CHARS));
-        } else if !initial.contains(&(name, old)) {
-            unchanged.push(truncate(&text, MAX_UNCHANGED_CHARS.0));
+        } else if !initial_fields.contains(&old) {
+            unchanged.push(truncate(&text, MAX_UNCHANGED_FIELD_CHARS));
         }
     }
     if !unchanged.is_empty() {
-        append_row(&mut out, "", &truncate(&unchanged.join(", "), MAX_UNCHANGED_CHARS.1));
+        append_row(&mut out, "", &truncate(&unchanged.join(", "), MAX_UNCHANGED_ROW_CHARS));
     }
     out
 }
@@ -51,59 +65,73 @@ pub(crate) fn render(step: &StepFields) -> String {
 /// Returns a value with `old → new` in each place that has changed. `sender` is the server that
 /// the step's input came from.
 fn compare(old: &str, new: &str, sender: Option<&str>) -> String {
-    let (old_fields, new_fields) = (fields(old), fields(new));
-    if old == new && old_fields.iter().all(|(name, _)| Some(*name) != sender) {
+    let old_fields = fields(old);
+    let new_fields = fields(new);
+    if old == new && old_fields.iter().all(|field| Some(field.name) != sender) {
         return shorten(new);
     }
+
+    // Compare field by field only if both values have the same name and the same fields.
     let has_same_shape = !old_fields.is_empty()
         && parse(old).map(|value| value.name) == parse(new).map(|value| value.name)
-        && old_fields.iter().map(|field| field.0).eq(new_fields.iter().map(|field| field.0));
+        && old_fields.iter().map(|field| field.name).eq(new_fields.iter().map(|field| field.name));
     if !has_same_shape {
         return format!("{} → {}", shorten(old), shorten(new));
     }
 
     let mut parts = Vec::new();
-    for ((name, old), (_, new)) in old_fields.into_iter().zip(new_fields) {
-        // A map can have a struct for each server. Those that have not changed are abbreviated,
-        // except for the sender's.
-        let value = match fields(old)[..] {
-            [(first, value), _, _, ..] if old == new && Some(name) != sender => {
-                format!("{{{first}: {}, …}}", shorten(value))
+    for (old_field, new_field) in old_fields.into_iter().zip(new_fields) {
+        // Abbreviate an unchanged struct of three or more fields to its first one. A map can have
+        // such a struct for each server, of which only the sender's is worth showing.
+        let is_irrelevant = old_field.value == new_field.value && Some(old_field.name) != sender;
+        let value = match fields(old_field.value)[..] {
+            [first, _, _, ..] if is_irrelevant => {
+                format!("{{{}: {}, …}}", first.name, shorten(first.value))
             }
-            _ => compare(old, new, sender),
+            _ => compare(old_field.value, new_field.value, sender),
         };
-        parts.push(format!("{name}: {value}"));
+        parts.push(format!("{}: {value}", old_field.name));
     }
     format!("{{{}}}", parts.join(", "))
 }
 
 /// Returns a value without `Some`, the names of structs, and the items of long collections.
 fn shorten(text: &str) -> String {
-    let Some(Composite { name, open, items }) = parse(text) else { return text.to_owned() };
-    let count = items.len();
-    let is_struct = open == '{' && !name.is_empty();
-    let mut content = if count == 1 { "1 item".to_owned() } else { format!("{count} items") };
-    if count <= MAX_ITEMS || is_struct {
-        let shorten_item = |item: &&str| match split_name(item) {
-            Some((name, value)) => format!("{name}: {}", shorten(value)),
-            None => shorten(item),
-        };
-        let listed = Vec::from_iter(items.iter().map(shorten_item)).join(", ");
-        if open != '[' || listed.len() <= MAX_LIST_CHARS {
-            content = listed;
-        }
-    }
-    if open == '['
-        && let Some(runs) = summarize_structs(&items)
-    {
-        content = runs;
-    }
-    match open {
+    let Some(composite) = parse(text) else { return text.to_owned() };
+    let content = shorten_items(&composite);
+    let name = composite.name;
+    match composite.open {
         '{' => format!("{{{content}}}"),
         '[' => format!("[{content}]"),
         _ if name == "Some" => content,
-        _ if count == 1 && content.starts_with('{') => format!("{name} {content}"),
+        _ if composite.items.len() == 1 && content.starts_with('{') => format!("{name} {content}"),
         _ => format!("{name}({content})"),
+    }
+}
+
+/// Returns the text between a value's brackets: its items, a summary of them, or their number.
+fn shorten_items(composite: &Composite<'_>) -> String {
+    let is_list = composite.open == '[';
+    let is_struct = composite.open == '{' && !composite.name.is_empty();
+    if is_list && let Some(summary) = summarize_structs(&composite.items) {
+        return summary;
+    }
+
+    let count = composite.items.len();
+    if count <= MAX_ITEMS || is_struct {
+        let items: Vec<String> = composite.items.iter().copied().map(shorten_item).collect();
+        let listed = items.join(", ");
+        if !is_list || listed.len() <= MAX_LIST_CHARS {
+            return listed;
+        }
+    }
+    if count == 1 { "1 item".to_owned() } else { format!("{count} items") }
+}
+
+fn shorten_item(item: &str) -> String {
+    match parse_field(item) {
+        Some(Field { name, value }) => format!("{name}: {}", shorten(value)),
+        None => shorten(item),
     }
 }
 
@@ -116,10 +144,10 @@ fn summarize_structs(items: &[&str]) -> Option<String> {
     }
     let mut runs = Vec::new();
     for run in first_fields.chunk_by(|previous, next| previous == next) {
-        let (name, value) = run[0];
+        let Field { name, value } = run[0];
         runs.push(format!("{} × {{{name}: {}, …}}", run.len(), shorten(value)));
     }
-    // The end of a list is what changes.
+    // Keep the last runs, because a list changes at its end.
     let omitted = runs.len().saturating_sub(MAX_RUNS);
     Some(format!("{}{}", if omitted > 0 { "…, " } else { "" }, runs[omitted..].join(", ")))
 }
@@ -127,15 +155,18 @@ fn summarize_structs(items: &[&str]) -> Option<String> {
 /// The `Debug` output of a struct, a tuple or a collection.
 struct Composite<'a> {
     name: &'a str,
+    /// The opening bracket.
     open: char,
     items: Vec<&'a str>,
 }
 
+/// Splits a value into its items. Returns `None` for a number, a string or a plain name.
 fn parse(text: &str) -> Option<Composite<'_>> {
     let (name, rest) = text.split_at(text.find(['{', '[', '(', '"'])?);
     let open = rest.chars().next().filter(|open| *open != '"')?;
     let content = rest[1..].strip_suffix(['}', ']', ')'])?;
 
+    // Split at the commas that are outside of strings and nested brackets.
     let mut items = Vec::new();
     let mut start = 0;
     let mut depth = 0;
@@ -155,18 +186,23 @@ fn parse(text: &str) -> Option<Composite<'_>> {
             _ => {}
         }
     }
-    items.extend(Some(content[start..].trim()).filter(|last| !last.is_empty()));
+    let last_item = content[start..].trim();
+    if !last_item.is_empty() {
+        items.push(last_item);
+    }
     Some(Composite { name: name.trim(), open, items })
 }
 
 /// Returns the names and values in a struct or a map.
-fn fields(text: &str) -> Vec<(&str, &str)> {
+fn fields(text: &str) -> Vec<Field<'_>> {
     let items = parse(text).map(|value| value.items).unwrap_or_default();
-    items.into_iter().map(split_name).collect::<Option<_>>().unwrap_or_default()
+    items.into_iter().map(parse_field).collect::<Option<_>>().unwrap_or_default()
 }
 
-fn split_name(item: &str) -> Option<(&str, &str)> {
-    item.split_once(": ").filter(|(name, _)| !name.contains(['{', '[', '(', '"']))
+fn parse_field(item: &str) -> Option<Field<'_>> {
+    let (name, value) = item.split_once(": ")?;
+    // After a bracket or a quote, the colon belongs to a nested value.
+    if name.contains(['{', '[', '(', '"']) { None } else { Some(Field { name, value }) }
 }
 
 fn truncate(text: &str, max_chars: usize) -> String {

@@ -44,7 +44,9 @@ pub(crate) enum GuardError {
     NoProgress(String),
 }
 
+/// Saves the records of a stuck run.
 type Rescue = Box<dyn FnOnce() -> Option<Run>>;
+/// Sends the result of a stuck run to the thread that waits for it.
 type StuckReporter = Box<dyn FnOnce(Result<Run, GuardError>)>;
 
 thread_local! {
@@ -127,14 +129,15 @@ pub(crate) fn guard<T: Send + 'static>(
     let turns = Arc::new(AtomicU64::new(0));
     let (handle, monitor) = start(options, sender.clone(), turns.clone(), action, from_saved)
         .map_err(|error| GuardError::KitPanic(format!("cannot start a thread: {error}")))?;
-    let give_up = move |reason| {
+
+    // Wait for the result. It comes from the thread, or from the watchdog if that abandons it.
+    let give_up = Box::new(move |reason| {
         // If the receiver is gone, the result arrived at the same moment.
         let _ = sender.send(ThreadResult {
             result: Err(GuardError::NoProgress(reason)),
             thread_is_stuck: true,
         });
-    };
-    let give_up = Box::new(give_up);
+    });
     let watch_guard =
         watchdog::watch(watchdog::WatchedRun { name, seed, full_limits, turns, monitor, give_up });
     let ThreadResult { result, thread_is_stuck } =
@@ -143,6 +146,7 @@ pub(crate) fn guard<T: Send + 'static>(
             thread_is_stuck: false,
         });
     drop(watch_guard);
+
     if !thread_is_stuck {
         // The run's destructors must finish before the next run starts.
         let _ = handle.join();
@@ -150,6 +154,7 @@ pub(crate) fn guard<T: Send + 'static>(
     result
 }
 
+/// Spawns the thread. Also returns its monitor, on platforms that have one.
 fn start<T: Send + 'static>(
     GuardOptions { name, seed, memory, full_limits }: GuardOptions,
     sender: Sender<ThreadResult<T>>,
@@ -162,8 +167,10 @@ fn start<T: Send + 'static>(
     let seed = seed.unwrap_or(0);
     let thread = std::thread::Builder::new().name(format!("{RUN_THREAD_PREFIX}{name} {seed}"));
     let budget = labrpc_sim::Budget::new();
+
     // The receiver may have abandoned this thread, so failed sends are ignored.
     let handle = thread.spawn(move || {
+        // Set up the thread, so that it can be monitored and can report if it gets stuck.
         let _ = monitor_sender.send(ThreadMonitor::for_current_thread());
         labrpc_sim::count_turns(Some(turns));
         budget.use_here();
@@ -173,14 +180,19 @@ fn start<T: Send + 'static>(
             let _ = stuck_sender
                 .send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
         })));
+
+        // Run the action with clocks, randomness and threads intercepted.
         let protection =
             is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
-        // The first use of the budget generates hash map keys.
+        // The first use of the budget generates hash map keys, so keep it from affecting the run's.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
-        let result = panics::catch(action).map_err(|Panic(message)| GuardError::KitPanic(message));
-        let result =
-            GIVE_UP_REASON.take().map_or(result, |reason| Err(GuardError::NoProgress(reason)));
+        let mut result =
+            panics::catch(action).map_err(|Panic(message)| GuardError::KitPanic(message));
+        if let Some(reason) = GIVE_UP_REASON.take() {
+            result = Err(GuardError::NoProgress(reason));
+        }
         drop(protection);
+
         labrpc_sim::count_turns(None);
         clear_rescue();
         STUCK_REPORTER.set(None);
@@ -192,6 +204,8 @@ fn start<T: Send + 'static>(
 /// Called on a stuck thread before it is parked forever.
 fn on_stuck(reason: Stuck, backtrace: Backtrace) {
     STUCK_BYTES.fetch_add(labrpc_interpose::allocated().max(MIN_STUCK_MEMORY), Ordering::Relaxed);
+
+    // A loop that has exceeded only the reduced CPU limit may still end, so it is not judged.
     if reason == Stuck::Loop
         && !endless_loops::is_endless(labrpc_sim::find_functions(&backtrace), FULL_LIMITS.get())
     {
@@ -200,6 +214,7 @@ fn on_stuck(reason: Stuck, backtrace: Backtrace) {
         }
         return;
     }
+
     let location = labrpc_sim::find_location(&backtrace);
     let stuck = StuckThread { reason, turn: labrpc_sim::current_turn(), location };
     // The thread may be stuck inside the kit's own code, in which case any data borrowed there

@@ -34,6 +34,28 @@ pub(crate) struct StepFields {
     pub(crate) t_ns: Option<u64>,
 }
 
+impl StepFields {
+    /// Describes a step that is about to run. Returns `None` if a value cannot be formatted.
+    fn begin(server: Node, initial: &str, input: &dyn Debug, fields: &dyn Debug) -> Option<Self> {
+        let input = format(input);
+        let before = format(fields);
+        Some(StepFields {
+            server,
+            initial: initial.to_owned(),
+            input: input?,
+            before: before?,
+            after: None,
+            t_ns: None,
+        })
+    }
+
+    /// Adds the fields after a step. Returns `None` without a step, or if they cannot be formatted.
+    fn end(step: Option<StepFields>, fields: &dyn Debug) -> Option<Self> {
+        let after = format(fields)?;
+        Some(StepFields { after: Some(after), ..step? })
+    }
+}
+
 /// The search for one step, shared with the thread that repeats the run.
 #[derive(Clone)]
 pub(crate) struct Inspection(Arc<Mutex<Search>>);
@@ -46,10 +68,13 @@ struct Search {
     /// Steps are captured only between this record and the target.
     start: Stamp,
     is_capturing: bool,
+    /// Whether the target has been reached.
     is_done: bool,
+    /// The fields before the server's first step since it last started.
     initial: Option<String>,
     /// The latest step, until it records an event.
     unrecorded: Option<StepFields>,
+    /// The latest step that has recorded an event.
     recorded: Option<StepFields>,
 }
 
@@ -62,7 +87,9 @@ impl Inspection {
                 && record.at.inc == target.at.inc
                 && record.at.seq <= target.at.seq
         };
-        // All records of a step have the same time, and a message can be sent after its step.
+
+        // Start to capture at the server's last record before the target's step. All records of a
+        // step have the same time, but the target can be a message that was sent later.
         let own_records = run.records.iter().rev().filter(is_own);
         let step_ns = own_records.clone().find(|record| is_from_step(record))?.t_ns;
         let earlier = own_records.clone().find(|record| record.t_ns < step_ns);
@@ -89,9 +116,12 @@ impl Inspection {
     pub(crate) fn finish(self) -> Option<StepFields> {
         let mut search = self.lock();
         if search.is_panic {
+            // The step that panicked is the one that never ended.
             search.unrecorded.take().filter(|step| step.after.is_none())
+        } else if search.is_done {
+            search.recorded.take()
         } else {
-            search.recorded.take().filter(|_| search.is_done)
+            None
         }
     }
 
@@ -102,7 +132,8 @@ impl Inspection {
 
 /// Passes a record of this thread's run to its search, if it has one.
 pub(crate) fn observe(record: &Record) {
-    // A `Debug` implementation that prints is recorded by the network, while the search is locked.
+    // Ignore other nodes, to avoid a deadlock: if a `Debug` implementation prints, the network
+    // records that line while the search is locked.
     if matches!(record.at.node, Node::Server(_)) {
         with_search(|search| search.observe(record));
     }
@@ -155,24 +186,34 @@ impl Search {
         if self.is_done || record.at.node != self.target.at.node {
             return;
         }
+
+        // Forget the previous incarnation.
         if matches!(record.event, Event::ServerStart { .. }) {
             self.is_capturing = false;
             self.initial = None;
             self.unrecorded = None;
             self.recorded = None;
         }
+
+        // The first record of a step confirms it, and gives it a time.
         if is_from_step(record)
             && let Some(step) = self.unrecorded.take()
         {
             self.recorded = Some(StepFields { t_ns: Some(record.t_ns), ..step });
         }
 
-        // A scenario can consist of several runs, whose records have the same stamps.
-        self.is_capturing |= record.at == self.start;
-        self.is_capturing &= record.at.seq <= self.target.at.seq;
+        // Capture from the start to the target. This can happen more than once, because a scenario
+        // can consist of several runs, whose records have the same stamps.
+        if record.at == self.start {
+            self.is_capturing = true;
+        }
+        if record.at.seq > self.target.at.seq {
+            self.is_capturing = false;
+        }
         self.is_done = !self.is_panic && *record == self.target;
     }
 
+    /// Captures a core's fields. It is called with the input before a step, and without it after.
     fn capture(&mut self, input: Option<&dyn Debug>, fields: &dyn Debug) {
         let server = self.target.at.node;
         if self.is_done || labrpc_sim::current_turn().is_none_or(|(node, _)| node != server) {
@@ -184,15 +225,11 @@ impl Search {
         }
 
         let step = match input {
-            Some(input) => format(input).zip(format(fields)).map(|(input, before)| {
-                let initial = initial.clone();
-                StepFields { server, initial, input, before, after: None, t_ns: None }
-            }),
-            None => (self.unrecorded.take().zip(format(fields)))
-                .map(|(step, after)| StepFields { after: Some(after), ..step }),
+            Some(input) => StepFields::begin(server, initial, input, fields),
+            None => StepFields::end(self.unrecorded.take(), fields),
         };
         if step.is_none() {
-            // An earlier step must not be shown in place of this one.
+            // Give up, so that an earlier step is not shown in place of this one.
             self.is_capturing = false;
             self.recorded = None;
         }

@@ -173,10 +173,14 @@ fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -
     }
     let mut missed_rules: Vec<&str> =
         scenario.rules.iter().copied().filter(|id| !judge::is_exercised(first_run, id)).collect();
-    (1..SEEDS).filter_map(|offset| run(scenario, seed.wrapping_add(offset)).ok()).any(|other| {
-        missed_rules.retain(|id| !judge::is_exercised(&other, id));
-        missed_rules.is_empty()
-    })
+    for offset in 1..SEEDS {
+        let Ok(other_run) = run(scenario, seed.wrapping_add(offset)) else { continue };
+        missed_rules.retain(|id| !judge::is_exercised(&other_run, id));
+        if missed_rules.is_empty() {
+            return true;
+        }
+    }
+    false
 }
 
 fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
@@ -251,12 +255,18 @@ fn failed_run(
 ) -> JudgedRun {
     let write_result = write_trace(traces, scenario, seed, &run, Some(failure));
     let verdict = if difference.is_some() { RunVerdict::NotReproducible } else { RunVerdict::Fail };
-    let difference = difference.as_deref();
+
     let command = thread_plan::command();
-    let command = command.as_deref();
-    let failed =
-        FailedRun { scenario, seed, run: &run, difference, command, trace: write_result.as_ref() };
+    let failed = FailedRun {
+        scenario,
+        seed,
+        run: &run,
+        difference: difference.as_deref(),
+        command: command.as_deref(),
+        trace: write_result.as_ref(),
+    };
     let report = report::render(&failed, failure);
+
     let rule = failure.rule.map(str::to_owned);
     let Failure { kind, loses_data, .. } = *failure;
     let cause = Some(Cause { kind, rule, sentence: failure.message().to_owned(), loses_data });

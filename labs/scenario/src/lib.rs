@@ -186,6 +186,11 @@ fn run_command_line(
         output::reserve_stdout();
         return machine::exit_code(machine::main(scenarios, tools, rest));
     }
+    run_tests(scenarios, extra_tests)
+}
+
+/// Runs the tests that the arguments of `cargo test` select, and returns the exit code.
+fn run_tests(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> u8 {
     let command_line = CommandLine::parse();
     let names = scenarios.iter().map(|scenario| scenario.name);
     let names: Vec<&str> = names.chain(extra_tests.iter().map(|(name, _)| name.as_str())).collect();
@@ -193,6 +198,7 @@ fn run_command_line(
     let selects_nothing = unmatched.len() == command_line.filters.len();
     let arguments = command_line.to_arguments(&names);
 
+    // Explain filters that name a lab but match no test, which libtest would report as "ok".
     let problems: Vec<NoMatch> = unmatched.into_iter().filter_map(no_match::explain).collect();
     let report_problems = |label: &str| {
         for problem in &problems {
@@ -207,6 +213,8 @@ fn run_command_line(
         report_problems("note");
         return trials::main(&arguments, &[], Vec::new());
     }
+
+    // Run the tests. Only scenarios need a supervised child process.
     if scenarios.is_empty() || arguments.list {
         return trials::main(&arguments, scenarios, extra_tests);
     }

@@ -60,7 +60,8 @@ pub(crate) fn main(
             scenarios.iter().try_for_each(|scenario| print(&Listed::from(scenario)))
         }
         Some(("plant", rest)) => {
-            print(&Line::Planted(plant_and_judge(&parse_options(scenarios, rest)?.0)?))
+            let (selected, _) = parse_options(scenarios, rest)?;
+            print(&Line::Planted(plant_and_judge(&selected)?))
         }
         Some(("run", rest)) => {
             let (selected, options) = parse_options(scenarios, rest)?;
@@ -240,38 +241,59 @@ fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
     Ok(Seeds::Range(from, to))
 }
 
+/// One run to execute.
+#[derive(Clone, Copy)]
+struct Task {
+    /// The index of the scenario.
+    index: usize,
+    seed: u64,
+}
+
+/// Executes tasks, on any number of threads.
+struct Runner<'a> {
+    scenarios: &'a [Scenario],
+    options: &'a Options,
+    /// The lowest seed with which each scenario has failed so far; `u64::MAX` if it has not.
+    first_failures: Vec<AtomicU64>,
+}
+
+impl Runner<'_> {
+    /// Returns whether `--until-failure` omits this task, because a lower seed has failed.
+    fn is_skipped(&self, Task { index, seed }: Task) -> bool {
+        self.options.until_failure && seed > self.first_failures[index].load(Ordering::Relaxed)
+    }
+
+    /// Returns the result of a task, or `None` if it is skipped.
+    fn run(&self, task: Task) -> Option<RunLine> {
+        if self.is_skipped(task) {
+            return None;
+        }
+        let options = self.options;
+        let line = thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), || {
+            run_line(&self.scenarios[task.index], task.seed, options)
+        });
+        if line.verdict != RunVerdict::Pass {
+            self.first_failures[task.index].fetch_min(task.seed, Ordering::Relaxed);
+        }
+        Some(line)
+    }
+}
+
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier
 /// ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
     let mut tasks = Vec::new();
     for (index, scenario) in scenarios.iter().enumerate() {
-        tasks.extend(options.seeds.for_scenario(scenario).map(|seed| (index, seed)));
+        tasks.extend(options.seeds.for_scenario(scenario).map(|seed| Task { index, seed }));
     }
-
-    // The first known failing seed of each scenario.
-    let first_failures: Vec<AtomicU64> =
-        scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
-    let is_skipped = |(scenario, seed): (usize, u64)| {
-        options.until_failure && seed > first_failures[scenario].load(Ordering::Relaxed)
-    };
-    let work = |(scenario, seed): (usize, u64)| {
-        if is_skipped((scenario, seed)) {
-            return None;
-        }
-        let line = thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), || {
-            run_line(&scenarios[scenario], seed, options)
-        });
-        if line.verdict != RunVerdict::Pass {
-            first_failures[scenario].fetch_min(seed, Ordering::Relaxed);
-        }
-        Some(line)
-    };
+    let first_failures = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
+    let runner = Runner { scenarios, options, first_failures };
 
     let mut runs = 0;
     let mut print = |task, line: Option<RunLine>| match line {
-        // All earlier results are known here, so which lines are omitted does not depend on thread
-        // timing.
-        Some(line) if !is_skipped(task) => {
+        // Check again whether the task is skipped. All earlier results are known here, so which
+        // lines are omitted does not depend on thread timing.
+        Some(line) if !runner.is_skipped(task) => {
             runs += 1;
             write_line(&Line::Run(line).to_json())
         }
@@ -282,10 +304,10 @@ fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
         // Print each result before the next run starts, so that if the program crashes, the output
         // shows which run was in progress.
         for task in tasks {
-            print(task, work(task))?;
+            print(task, runner.run(task))?;
         }
     } else {
-        run_in_parallel(&tasks, options.jobs, work, print)?;
+        run_in_parallel(&tasks, options.jobs, |task| runner.run(task), print)?;
     }
     write_line(&Line::End { runs }.to_json())
 }
@@ -315,6 +337,8 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
             });
         }
         drop(sender);
+
+        // Hold back each result until all earlier ones have been printed.
         let mut waiting = BTreeMap::new();
         let mut next_to_print = 0;
         for (index, result) in receiver {

@@ -13,7 +13,11 @@ pub(crate) struct NoMatch {
 
 /// Returns the explanation if `filter` looks like the name of a part or a test, such as `lab6a_01`.
 pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
-    filter.strip_prefix("lab")?.chars().next().filter(char::is_ascii_digit)?;
+    if !filter.strip_prefix("lab")?.starts_with(|character: char| character.is_ascii_digit()) {
+        return None;
+    }
+
+    // Find out whether another package has the part.
     let manifest_dir = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?);
     let package = manifest_dir.file_name()?.to_string_lossy();
     let part = filter.split('_').next().unwrap_or(filter);
@@ -35,6 +39,8 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
             )
         }
     };
+
+    // It is an error only if cargo was told to test this package, but not the one with the part.
     let selected = selected_packages();
     let is_selected = |name: &str| selected.iter().any(|selected| selected == name);
     Some(NoMatch {

@@ -51,6 +51,8 @@ const INDENT: &str = "  ";
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let answer = questions::answer(failed.run, failure);
     let answer = answer.as_ref();
+
+    // Shorten the table until the report fits without the fields.
     let mut table_lines = event_table::MAX_LINES;
     let mut plain = render_with(failed, failure, answer, table_lines, "");
     while plain.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
@@ -60,12 +62,15 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let Some(fields) = &failure.fields else { return plain };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
 
+    // Shorten it further to make room for the fields.
     let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
         let length = render_with(failed, failure, answer, table_lines, "").lines().count();
         free_lines = MAX_LINES.saturating_sub(length);
     }
+
+    // If they still do not fit, cut them short or leave them out.
     if free_lines < rows.len() {
         if free_lines < MIN_FIELD_LINES {
             return plain;
@@ -76,6 +81,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     render_with(failed, failure, answer, table_lines, &rows.concat())
 }
 
+/// Renders the report with a table of at most `table_lines` lines, and these rows of fields.
 fn render_with(
     failed: &FailedRun<'_>,
     failure: &Failure,
@@ -84,6 +90,8 @@ fn render_with(
     fields: &str,
 ) -> String {
     let FailedRun { scenario, seed, run, difference, command, trace } = failed;
+
+    // The title, and what happened.
     let verdict = match difference {
         Some(_) if failure.kind == CauseKind::NotReproducible => ", is not reproducible here",
         Some(_) => ", failed and is not reproducible here",
@@ -95,6 +103,8 @@ fn render_with(
     for (label, text) in &failure.lines {
         append_row(&mut out, label, text);
     }
+
+    // The events that prove it, and notes on them.
     let width = WIDTH - INDENT.len();
     let events = event_table::render_shard_history(run, failure, width)
         .unwrap_or_else(|| event_table::render(run, &failure.focus, width, table_lines));
@@ -119,10 +129,14 @@ fn render_with(
         );
         append_row(&mut out, "printed", &text);
     }
+
+    // The state of the servers.
     out.push_str(fields);
     for (index, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
         append_unwrapped_row(&mut out, if index == 0 { "state" } else { "" }, state);
     }
+
+    // How to reproduce and inspect the run.
     if let Some(difference) = difference {
         let text =
             format!("A second run with the same seed produced a different trace. {difference}");
@@ -148,7 +162,8 @@ fn render_with(
 /// Appends the likely causes of a run that is not reproducible.
 fn append_causes(out: &mut String) {
     if external::is_active() {
-        return append_row(out, "why", rerun::EXTERNAL_CAUSES);
+        append_row(out, "why", rerun::EXTERNAL_CAUSES);
+        return;
     }
     append_row(out, "why", guarantee::missing_protection().unwrap_or(rerun::NONDETERMINISM_CAUSES));
     let replacements = hash_order::replacements();

@@ -16,9 +16,26 @@ const MAX_EVENTS: usize = 4;
 /// Maximum number of a client's messages that are shown.
 const MAX_MESSAGES: usize = 6;
 
+/// An operation that has no answer.
+struct Request {
+    op: Op,
+    /// The position of its arrival at a server that has not answered it, if there is one.
+    arrival: Option<usize>,
+}
+
+/// A client's sending of a request.
+struct Attempt {
+    /// Its position among the client's messages about the operation.
+    position: usize,
+    server: Node,
+    sent_ns: u64,
+}
+
 /// If the failure is about a request without an answer, adds the request and its events.
 pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
-    let Some((op, arrival)) = find_request(records, &failure) else { return failure };
+    let Some(Request { op, arrival }) = find_request(records, &failure) else { return failure };
+
+    // Describe the invocation.
     let invocation = records.iter().find_map(|record| match &record.event {
         Event::Invoke { op: invoked, call } if *invoked == op => Some((record, call.to_string())),
         _ => None,
@@ -28,6 +45,7 @@ pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
     let call = escape_control(&call.chars().take(MAX_CALL_CHARS).collect::<String>()) + ellipsis;
     let mut text = format!("{op} (`{call}`) was invoked at {}.", seconds(invoked.t_ns));
 
+    // Describe where the request is stuck: at a server, or else at its client.
     if let Some(arrival) = arrival {
         let Record { at, t_ns, .. } = records[arrival];
         text += &format!(" It reached {} at {}, which has not answered.", at.node, seconds(t_ns));
@@ -50,24 +68,28 @@ pub(crate) fn explain(records: &[Record], mut failure: Failure) -> Failure {
     failure
 }
 
-/// Returns the operation, and the position of its arrival at a server that has not answered it.
-fn find_request(records: &[Record], failure: &Failure) -> Option<(Op, Option<usize>)> {
+/// Returns the request that the failure is about, if any.
+fn find_request(records: &[Record], failure: &Failure) -> Option<Request> {
     match (failure.kind, failure.witnesses()) {
+        // The witness may be the last record of a waiting client, or the arrival of a request.
         (CauseKind::Expectation, Some([witness])) => {
             let arrival = records.iter().rposition(|record| record.at == witness.at)?;
             if let Some(op) = waiting_op(records, arrival) {
-                return Some((op, None));
+                return Some(Request { op, arrival: None });
             }
             let op = arriving_op(&records[arrival])?;
-            is_unanswered(records, arrival, op).then_some((op, Some(arrival)))
+            if !is_unanswered(records, arrival, op) {
+                return None;
+            }
+            Some(Request { op, arrival: Some(arrival) })
         }
+        // There is no witness, so blame the operation that has waited longest.
         (CauseKind::TimeUp | CauseKind::Deadlock, _) => {
             let op = oldest_pending_op(records)?;
-            let mut positions = (0..records.len()).rev();
-            let is_open = |index: &usize| {
-                arriving_op(&records[*index]) == Some(op) && is_unanswered(records, *index, op)
-            };
-            Some((op, positions.find(is_open)))
+            let arrival = (0..records.len()).rev().find(|&index| {
+                arriving_op(&records[index]) == Some(op) && is_unanswered(records, index, op)
+            });
+            Some(Request { op, arrival })
         }
         _ => None,
     }
@@ -91,6 +113,7 @@ fn waiting_op(records: &[Record], position: usize) -> Option<Op> {
 /// Describes a client's attempts, so that a long attempt, a long pause and endless retries look
 /// different. Also returns its last messages.
 fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, Vec<Witness>) {
+    // Collect the client's messages about the operation.
     let client = invoked.at.node;
     let mut messages: Vec<Witness> = Vec::new();
     let mut count = 0;
@@ -100,7 +123,8 @@ fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, V
         match record.event {
             Event::KvSend { op: other, to, .. } if other == op => {
                 count += 1;
-                last_attempt = Some((messages.len(), to, record.t_ns));
+                last_attempt =
+                    Some(Attempt { position: messages.len(), server: to, sent_ns: record.t_ns });
                 response_ns = None;
             }
             Event::KvRecv { op: other, .. } if other == op => response_ns = Some(record.t_ns),
@@ -108,10 +132,11 @@ fn describe_attempts(records: &[Record], invoked: &Record, op: Op) -> (String, V
         }
         messages.push(Witness { at: record.at, note: String::new() });
     }
-    let Some((position, server, sent_ns)) = last_attempt else {
+    let Some(Attempt { position, server, sent_ns }) = last_attempt else {
         return (format!("{client} has made no attempt since."), messages);
     };
 
+    // Describe the last attempt, and the silence since then.
     let attempt = match count {
         1 => format!("{client} sent its only attempt to {server} at {}", seconds(sent_ns)),
         _ => format!(
@@ -172,15 +197,15 @@ fn is_unanswered(records: &[Record], arrival: usize, op: Op) -> bool {
 
 /// Returns the first events of each kind that concern the request after its arrival.
 fn later_events(records: &[Record], arrival: usize, op: Op) -> Vec<Witness> {
-    let holder = records[arrival].at.node;
-    let mut earlier = records[..arrival].iter().rev().filter(|record| record.at.node == holder);
+    let receiver = records[arrival].at.node;
+    let mut earlier = records[..arrival].iter().rev().filter(|record| record.at.node == receiver);
     let old_leader = earlier.find_map(|record| record.state).and_then(|state| state.leader_id);
     let mut forwarded_to: Option<Server> = None;
 
     let mut witnesses: Vec<Witness> = Vec::new();
     for record in &records[arrival + 1..] {
-        let is_involved = |server| Node::from(server) == holder || Some(server) == forwarded_to;
-        let is_own = record.at.node == holder;
+        let is_involved = |server| Node::from(server) == receiver || Some(server) == forwarded_to;
+        let is_own = record.at.node == receiver;
         let new_leader = record.state.and_then(|state| state.leader_id);
         let note = match record.event {
             Event::PutFwd { op: other, to } | Event::GetFwd { op: other, to }

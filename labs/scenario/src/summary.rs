@@ -49,7 +49,9 @@ pub fn render(root: &Path, mut failures: Vec<&RunLine>) -> String {
     if !others.is_empty() {
         let mut names: Vec<&str> =
             others.iter().take(MAX_OTHERS).map(|run| run.scenario.as_str()).collect();
-        names.extend((others.len() > MAX_OTHERS).then_some("and others"));
+        if others.len() > MAX_OTHERS {
+            names.push("and others");
+        }
         let text = format!("Other reports, which may have the same cause: {}.", names.join(", "));
         append_row(&mut out, "then", &text);
     }

@@ -17,7 +17,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 
 /// The exit code when any test fails.
@@ -58,6 +58,7 @@ fn parent_pid() -> Option<String> {
     return None;
 }
 
+/// Opens the pipe to the parent, which is this process's standard input.
 fn connect() {
     #[cfg(unix)]
     {
@@ -68,8 +69,41 @@ fn connect() {
     }
 }
 
+/// What the child has reported so far.
+#[derive(Default)]
+struct Progress {
+    /// The tests that have started but not ended.
+    running: BTreeSet<String>,
+    /// The last lines that the code under test printed.
+    printed_lines: VecDeque<String>,
+    /// Whether the child has announced a normal exit.
+    has_ended: bool,
+}
+
+impl Progress {
+    /// Applies a line from [`track_test`], [`report_printed`] or [`report_end`].
+    fn apply(&mut self, line: &str) {
+        if let Some(test) = line.strip_prefix('+') {
+            self.running.insert(test.to_owned());
+        } else if let Some(test) = line.strip_prefix('-') {
+            self.running.remove(test);
+        } else if let Some(text) = line.strip_prefix('=') {
+            self.printed_lines.push_back(text.to_owned());
+            if self.printed_lines.len() > MAX_PRINTED_LINES {
+                self.printed_lines.pop_front();
+            }
+        } else {
+            self.has_ended = true;
+        }
+    }
+}
+
+/// Runs this program again as a child, and returns the exit code for this process. Returns `None`
+/// if the child cannot be started.
 fn run_child() -> Option<u8> {
+    // The child recognizes its role by its parent's ID, which some platforms do not report.
     parent_pid()?;
+
     let (reader, writer) = std::io::pipe().ok()?;
     let mut command = Command::new(std::env::current_exe().ok()?);
     command
@@ -86,19 +120,11 @@ fn run_child() -> Option<u8> {
     };
     // The command holds the other end of the pipe, which would otherwise never close.
     drop(command);
-    let mut running = BTreeSet::new();
-    let mut printed_lines = VecDeque::new();
-    let mut has_ended = false;
+
+    // Follow the child until it exits.
+    let mut progress = Progress::default();
     for line in BufReader::new(reader).lines().map_while(Result::ok) {
-        match line.split_at_checked(1) {
-            Some(("+", run)) => drop(running.insert(run.to_owned())),
-            Some(("-", run)) => drop(running.remove(run)),
-            Some(("=", text)) => {
-                printed_lines.push_back(text.to_owned());
-                printed_lines.drain(..printed_lines.len().saturating_sub(MAX_PRINTED_LINES));
-            }
-            _ => has_ended = true,
-        }
+        progress.apply(&line);
     }
     let status = match child.wait() {
         Ok(status) => status,
@@ -107,9 +133,18 @@ fn run_child() -> Option<u8> {
             return Some(FAILURE_EXIT_CODE);
         }
     };
-    if has_ended && let Some(code) = status.code() {
+
+    // Trust its exit code only if it has announced its exit.
+    if progress.has_ended
+        && let Some(code) = status.code()
+    {
         return Some(u8::try_from(code).unwrap_or(FAILURE_EXIT_CODE));
     }
+    print_early_exit(progress, status);
+    Some(FAILURE_EXIT_CODE)
+}
+
+fn print_early_exit(Progress { running, printed_lines, .. }: Progress, status: ExitStatus) {
     let running: Vec<String> = running.into_iter().collect();
     let suffix =
         if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
@@ -123,9 +158,9 @@ fn run_child() -> Option<u8> {
             eprintln!("  {line}");
         }
     }
-    Some(FAILURE_EXIT_CODE)
 }
 
+/// Sends a line to the parent, if there is one.
 fn report(line: &str) {
     let Some(mut parent) = PARENT_PIPE.get() else { return };
     // Use a single write per line so that lines from different threads do not interleave.

@@ -17,10 +17,11 @@ thread_local! {
 /// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the
 /// way to reproduce them.
 pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, action: impl FnOnce() -> T) -> T {
-    let before = (PLAN.replace(plan.clone()), COMMAND.replace(command.map(str::to_owned)));
+    let previous_plan = PLAN.replace(plan.clone());
+    let previous_command = COMMAND.replace(command.map(str::to_owned));
     let result = action();
-    PLAN.set(before.0);
-    COMMAND.set(before.1);
+    PLAN.set(previous_plan);
+    COMMAND.set(previous_command);
     result
 }
 

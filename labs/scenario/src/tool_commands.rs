@@ -33,14 +33,20 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
     let mut file = None;
     let mut trace = None;
     let mut cores = None;
-    parse_options(arguments, |option, value| match option {
-        "--script" => set(&mut file, value),
-        "--cores" => set(&mut cores, value),
-        "--trace-file" => set(&mut trace, value),
-        "--moments-after" => value.parse().map(moment::report_after).is_ok(),
-        _ => false,
-    })?;
-    if let Some(socket) = &cores {
+    for pair in arguments.chunks(2) {
+        let (option, value) = option_and_value(pair)?;
+        match option {
+            "--script" => file = Some(value),
+            "--cores" => cores = Some(value),
+            "--trace-file" => trace = Some(value),
+            "--moments-after" => match value.parse() {
+                Ok(step_count) => moment::report_after(step_count),
+                Err(_) => bail!("unknown option {option}"),
+            },
+            _ => bail!("unknown option {option}"),
+        }
+    }
+    if let Some(socket) = cores {
         process::use_cores(socket)?;
     }
 
@@ -122,22 +128,25 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
     let explore = tools.context("this test target does not support explorations")?.explore;
     let mut bounds = None;
     let mut directory = None;
-    let mut digest = None;
-    parse_options(arguments, |option, value| match option {
-        "--bounds" => set(&mut bounds, value),
-        "--out" => set(&mut directory, value),
-        "--digest" => set(&mut digest, value),
-        _ => false,
-    })?;
-    let bounds = bounds.context("explore needs --bounds TEXT")?;
+    let mut digest = false;
+    for pair in arguments.chunks(2) {
+        let (option, value) = option_and_value(pair)?;
+        match option {
+            "--bounds" => bounds = Some(value),
+            "--out" => directory = Some(value),
+            "--digest" => digest = true,
+            _ => bail!("unknown option {option}"),
+        }
+    }
+    let bounds = bounds.context("explore needs --bounds TEXT")?.to_owned();
     let directory = match directory {
         Some(directory) => PathBuf::from(directory),
         None => trace_file::directory().join("explore"),
     };
 
-    let exploration = match search(explore, bounds.clone(), digest.is_some())? {
-        Ok(exploration) => exploration,
-        Err((reached, stuck)) => {
+    let exploration = match search(explore, bounds.clone(), digest)? {
+        SearchEnd::Finished(exploration) => *exploration,
+        SearchEnd::Stuck { reached, stuck } => {
             return print(&Line::Explored(stuck_line(&bounds, reached, &stuck)));
         }
     };
@@ -152,13 +161,18 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
     print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
 
-/// Runs the exploration and prints its progress. If the code under test gets stuck, returns the
-/// progress so far.
-fn search(
-    explore: Explore,
-    bounds: String,
-    digest: bool,
-) -> anyhow::Result<Result<Exploration, (ExplorationProgress, StuckThread)>> {
+/// How an exploration has ended.
+enum SearchEnd {
+    Finished(Box<Exploration>),
+    /// The code under test got stuck, after this much progress.
+    Stuck {
+        reached: ExplorationProgress,
+        stuck: StuckThread,
+    },
+}
+
+/// Runs the exploration on a guarded thread, and prints its progress.
+fn search(explore: Explore, bounds: String, digest: bool) -> anyhow::Result<SearchEnd> {
     let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
     let shared_progress = latest.clone();
     let run_search = move || {
@@ -178,14 +192,18 @@ fn search(
         Ending::Stuck(stuck) => Ok(Err(stuck)),
         _ => bail!("the counterexample script did not finish"),
     };
-    // The stuck thread may hold this lock.
-    let with_progress =
-        |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
-    match guard::guard(options, run_search, from_saved) {
-        Ok(exploration) => Ok(exploration?.map_err(with_progress)),
-        Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
-        Err(error) => Err(no_run_error(error)),
-    }
+    let stuck = match guard::guard(options, run_search, from_saved) {
+        Ok(result) => match result? {
+            Ok(exploration) => return Ok(SearchEnd::Finished(Box::new(exploration))),
+            Err(stuck) => stuck,
+        },
+        Err(GuardError::Stuck(stuck)) => stuck,
+        Err(error) => return Err(no_run_error(error)),
+    };
+
+    // Do not wait for the lock, because the stuck thread may hold it.
+    let reached = latest.try_lock().map(|reached| reached.clone()).unwrap_or_default();
+    Ok(SearchEnd::Stuck { reached, stuck })
 }
 
 fn no_run_error(error: GuardError) -> anyhow::Error {
@@ -280,20 +298,10 @@ fn judge(file: &Path, run: Run, traces: &TracePolicy) -> RunLine {
     judge_finished_run(&scenario, run, &command, traces).into_line(&scenario, 0, true)
 }
 
-fn set(slot: &mut Option<String>, value: &str) -> bool {
-    *slot = Some(value.to_owned());
-    true
-}
-
-/// Parses options that each take a value. `accept` stores an option, or returns false if it is
-/// unknown.
-fn parse_options(
-    arguments: &[String],
-    mut accept: impl FnMut(&str, &str) -> bool,
-) -> anyhow::Result<()> {
-    arguments.chunks(2).try_for_each(|pair| match pair {
-        [option, value] if accept(option, value) => Ok(()),
-        [option, _] => bail!("unknown option {option}"),
-        rest => bail!("{} needs a value", rest.join(" ")),
-    })
+/// Returns the option and its value in a chunk of two arguments.
+fn option_and_value(pair: &[String]) -> anyhow::Result<(&str, &str)> {
+    match pair {
+        [option, value] => Ok((option, value)),
+        _ => bail!("{} needs a value", pair.join(" ")),
+    }
 }

@@ -67,24 +67,17 @@ pub(crate) fn main(
             return 2;
         }
     };
-    let to_failure = |error: anyhow::Error| Failed::from(format!("{error:#}"));
+
+    // Run the tests, and collect the failing run of each scenario.
     let failures = Arc::new(Mutex::new(Vec::new()));
-    let scenarios = scenarios.iter().copied().map(|scenario| {
-        let failures = failures.clone();
-        Trial::test(scenario.name, move || {
-            let Some(failure) = first_failure(&scenario, seeds).map_err(to_failure)? else {
-                return Ok(());
-            };
-            let report = Failed::from(failure.report.as_deref().unwrap_or_default());
-            failures.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
-            Err(report)
-        })
-    });
-    let extra_tests = extra_tests.into_iter().map(|(name, test)| {
-        let label = name.clone();
-        Trial::test(name, move || supervisor::track_test(&label, None, test).map_err(to_failure))
-    });
-    let results = libtest_mimic::run(arguments, scenarios.chain(extra_tests).collect());
+    let mut trials = Vec::new();
+    for scenario in scenarios {
+        trials.push(scenario_trial(*scenario, seeds, failures.clone()));
+    }
+    trials.extend(extra_tests.into_iter().map(extra_trial));
+    let results = libtest_mimic::run(arguments, trials);
+
+    // Print the summary, which says which report to read first.
     if arguments.format != Some(FormatSetting::Json) {
         let failures = failures.lock().unwrap_or_else(PoisonError::into_inner);
         let summary = summary::render(raftlab_cargo::workspace_root(), failures.iter().collect());
@@ -94,6 +87,26 @@ pub(crate) fn main(
         }
     }
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
+}
+
+/// Returns the test for a scenario. If it fails, it adds the failing run to `failures`.
+fn scenario_trial(scenario: Scenario, seeds: Seeds, failures: Arc<Mutex<Vec<RunLine>>>) -> Trial {
+    Trial::test(scenario.name, move || {
+        let Some(failure) = first_failure(&scenario, seeds).map_err(to_failed)? else {
+            return Ok(());
+        };
+        let report = Failed::from(failure.report.as_deref().unwrap_or_default());
+        failures.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
+        Err(report)
+    })
+}
+
+fn extra_trial((name, test): ExtraTest) -> Trial {
+    Trial::test(name.clone(), move || supervisor::track_test(&name, None, test).map_err(to_failed))
+}
+
+fn to_failed(error: anyhow::Error) -> Failed {
+    Failed::from(format!("{error:#}"))
 }
 
 /// Runs the scenario with each seed until one fails, records the result, and returns that failure.
@@ -134,8 +147,8 @@ fn write_hash(scenario: &Scenario, seed: u64, judged_run: &JudgedRun) -> anyhow:
     write_result.map_err(|error| {
         let path = Path::new(&path).display();
         anyhow!(
-"cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset the \
- variable."
+            "cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset \
+             the variable."
         )
     })
 }

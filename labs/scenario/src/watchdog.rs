@@ -65,15 +65,24 @@ struct ActiveRun {
     started_at: Instant,
     /// When the next report about the run is due, relative to its start.
     next_report: Duration,
-    /// The turn count, real time and CPU time when the run last made progress.
-    progress: (u64, Instant, Duration),
+    progress: Progress,
 }
 
+/// The state of a run when it last made progress.
+#[derive(Clone, Copy)]
+struct Progress {
+    /// See [`WatchedRun::turns`].
+    turns: u64,
+    at: Instant,
+    cpu_time: Duration,
+}
+
+/// The watched runs, and the limits that apply to them.
 struct Table {
     active_runs: Vec<ActiveRun>,
     next_number: u64,
     report_delay: Duration,
-    turn: Duration,
+    max_turn_cpu: Duration,
     max_idle_time: Duration,
     max_virtual_time: Duration,
 }
@@ -82,7 +91,7 @@ static TABLE: Mutex<Table> = Mutex::new(Table {
     active_runs: Vec::new(),
     next_number: 0,
     report_delay: REPORT_DELAY,
-    turn: MAX_TURN_CPU,
+    max_turn_cpu: MAX_TURN_CPU,
     max_idle_time: MAX_IDLE_TIME,
     max_virtual_time: Duration::MAX,
 });
@@ -109,7 +118,7 @@ pub(crate) fn read_environment() -> anyhow::Result<()> {
         with_table(|table| table.max_virtual_time = Duration::from_secs(max_virtual_time));
     }
     if let Some(turn_ms) = env_number("RAFTLAB_TURN", "milliseconds", 3_000)? {
-        with_table(|table| table.turn = Duration::from_millis(turn_ms));
+        with_table(|table| table.max_turn_cpu = Duration::from_millis(turn_ms));
     }
     Ok(())
 }
@@ -121,13 +130,13 @@ pub(crate) fn max_virtual_time() -> Duration {
 
 /// Returns the maximum real time for which a turn may wait for a lock.
 pub(crate) fn lock_wait() -> Duration {
-    with_table(|table| table.turn.min(MAX_LOCK_WAIT))
+    with_table(|table| table.max_turn_cpu.min(MAX_LOCK_WAIT))
 }
 
 /// Returns the maximum CPU time of a turn.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
-    turn_limit(with_table(|table| table.turn), full_limits)
+    turn_limit(with_table(|table| table.max_turn_cpu), full_limits)
 }
 
 fn turn_limit(max_cpu: Duration, full_limits: bool) -> Duration {
@@ -163,24 +172,15 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
     THREAD.call_once(|| {
         // If this thread cannot be started, stuck code goes undetected, but such a machine has
         // bigger problems.
-        drop(std::thread::Builder::new().name("watchdog".to_owned()).spawn(|| {
-            loop {
-                std::thread::sleep(CHECK_INTERVAL);
-                supervisor::exit_with_parent();
-                with_table(|table| {
-                    for run in &mut table.active_runs {
-                        run.check(table.turn, table.max_idle_time);
-                    }
-                });
-            }
-        }));
+        drop(std::thread::Builder::new().name("watchdog".to_owned()).spawn(check_forever));
     });
+
     with_table(|table| {
         let number = table.next_number;
         let next_report = table.report_delay;
         table.next_number += 1;
         let now = Instant::now();
-        let progress = (0, now, Duration::ZERO);
+        let progress = Progress { turns: 0, at: now, cpu_time: Duration::ZERO };
         table.active_runs.push(ActiveRun {
             number,
             subject,
@@ -192,7 +192,21 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
     })
 }
 
+/// The watchdog's thread.
+fn check_forever() {
+    loop {
+        std::thread::sleep(CHECK_INTERVAL);
+        supervisor::exit_with_parent();
+        with_table(|table| {
+            for run in &mut table.active_runs {
+                run.check(table.max_turn_cpu, table.max_idle_time);
+            }
+        });
+    }
+}
+
 impl ActiveRun {
+    /// Reports the run if it is slow, and stops or abandons it if it has exceeded a limit.
     fn check(&mut self, max_cpu: Duration, max_idle_time: Duration) {
         let WatchedRun { name, seed, full_limits, turns, monitor, give_up } = &self.subject;
         let elapsed = self.started_at.elapsed();
@@ -202,13 +216,17 @@ impl ActiveRun {
             self.next_report = elapsed + REPORT_INTERVAL;
             report(name, *seed, elapsed);
         }
+
+        // A run that has started or ended a turn since the last check is making progress.
         let turns = turns.load(Ordering::Relaxed);
         let cpu_time = monitor.as_ref().and_then(ThreadMonitor::cpu_time);
-        let (turns_before, last_progress, cpu_before) = self.progress;
-        if turns != turns_before {
-            self.progress = (turns, Instant::now(), cpu_time.unwrap_or_default());
+        if turns != self.progress.turns {
+            let cpu_time = cpu_time.unwrap_or_default();
+            self.progress = Progress { turns, at: Instant::now(), cpu_time };
             return;
         }
+
+        // Stop a thread that has used too much CPU time. The limits are higher between turns.
         let in_turn = turns % 2 == 1;
 
         let (max_cpu, max_idle_time) = if in_turn {
@@ -216,16 +234,18 @@ impl ActiveRun {
         } else {
             (max_cpu * CPU_FACTOR_BETWEEN_TURNS, max_idle_time * IDLE_FACTOR_BETWEEN_TURNS)
         };
-        let cpu_used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(cpu_before));
+        let cpu_used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(self.progress.cpu_time));
         if let Some(monitor) = monitor
             && cpu_used.is_some_and(|cpu_used| cpu_used >= max_cpu)
         {
             // The thread then reports itself as stuck.
             monitor.stop_loop();
         }
-        // Even on a busy machine an infinite loop gets some CPU time, which is how it is detected.
+
+        // Abandon a thread that has been idle for too long. An infinite loop is never idle, because
+        // it gets some CPU time even on a busy machine.
         let is_idle = cpu_used.is_none_or(|cpu_used| cpu_used < MIN_CPU_IF_ACTIVE);
-        if last_progress.elapsed() >= max_idle_time && is_idle {
+        if self.progress.at.elapsed() >= max_idle_time && is_idle {
             let seconds = max_idle_time.as_secs();
             give_up(format!(
                 "The run made no progress for {seconds} s of real time and used no CPU time"

@@ -82,6 +82,7 @@ struct Connection {
 }
 
 impl Connection {
+    /// Sends the first frame: the process's seed, and the CPU that it shares with this thread.
     fn begin(&self, seed: u64) -> std::io::Result<()> {
         let timeout = Some(watchdog::response_timeout());
         self.stream.set_read_timeout(timeout)?;
@@ -99,15 +100,11 @@ impl Connection {
         let cpu_time = if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time };
         let pieces = [&now.to_le_bytes(), &cpu_time.to_le_bytes(), request];
         let send_result = frame::send(&self.stream, frame::REQUEST, &pieces);
+
+        // Read even if sending has failed, because the process may have reported why it exited.
         let mut printed_bytes = 0;
-        // The process may have sent its exit reason before it exited.
-        let mut next_frame = || {
-            self.reader
-                .next(&self.stream)
-                .map_err(|error| send_result.as_ref().err().map_or(error, clone_error))
-        };
         loop {
-            match next_frame() {
+            match self.reader.next(&self.stream) {
                 Ok((frame::RESPONSE, response)) => return response,
                 Ok((frame::PRINTED, text)) if printed_bytes < MAX_PRINTED_BYTES => {
                     printed_bytes += text.len();
@@ -122,11 +119,16 @@ impl Connection {
                     String::from_utf8_lossy(&error[..error.len().min(200)])
                 )),
                 Ok(_) => reject("sent an invalid response"),
-                Err(error) => self.fail(&error),
+                Err(read_error) => match &send_result {
+                    Ok(()) => self.fail(&read_error),
+                    Err(send_error) => self.fail(&send_error.kind().into()),
+                },
             }
         }
     }
 
+    /// Ends the run after an I/O error. If the machine may be at fault, the first attempt is not
+    /// judged, so that the run is repeated with the full limits.
     fn fail(&self, error: &std::io::Error) -> ! {
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut if !guard::has_full_limits() => {
@@ -144,10 +146,6 @@ impl Connection {
             _ => reject("exited without reporting a reason"),
         }
     }
-}
-
-fn clone_error(error: &std::io::Error) -> std::io::Error {
-    error.kind().into()
 }
 
 /// Ends this run, because a server's process has misbehaved as described.

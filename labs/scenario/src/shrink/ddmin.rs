@@ -9,23 +9,21 @@ pub fn ddmin<T: Clone>(items: &[T], mut still_fails: impl FnMut(&[T]) -> bool) -
     if current.is_empty() || still_fails(&[]) {
         return Vec::new();
     }
+
+    // The number of pieces into which the list is split.
     let mut granularity = 2.min(current.len());
     while current.len() > 1 {
         let pieces = split(&current, granularity);
-        let complement_of = |index: usize| -> Vec<T> {
-            let others = pieces.iter().enumerate().filter(|(other, _)| *other != index);
-            others.flat_map(|(_, piece)| piece.iter().cloned()).collect()
-        };
-        if let Some(piece) = pieces.iter().find(|piece| still_fails(piece)) {
-            current = piece.to_vec();
+        if let Some(piece) = failing_piece(&pieces, &mut still_fails) {
+            // One piece is enough, so start over with it.
+            current = piece;
             granularity = 2;
-        } else if let Some(others) = (0..pieces.len())
-            .map(complement_of)
-            .find(|others| granularity > 2 && still_fails(others))
-        {
-            current = others;
+        } else if let Some(complement) = failing_complement(&pieces, &mut still_fails) {
+            // One piece is not needed, so continue with the others.
+            current = complement;
             granularity = (granularity - 1).max(2);
         } else if granularity < current.len() {
+            // Nothing can be removed, so try smaller pieces.
             granularity = (granularity * 2).min(current.len());
         } else {
             break;
@@ -33,6 +31,38 @@ pub fn ddmin<T: Clone>(items: &[T], mut still_fails: impl FnMut(&[T]) -> bool) -
         granularity = granularity.min(current.len());
     }
     current
+}
+
+/// Returns the first piece that fails by itself.
+fn failing_piece<T: Clone>(
+    pieces: &[&[T]],
+    still_fails: &mut impl FnMut(&[T]) -> bool,
+) -> Option<Vec<T>> {
+    for piece in pieces {
+        if still_fails(piece) {
+            return Some(piece.to_vec());
+        }
+    }
+    None
+}
+
+/// Leaves out each piece in turn, and returns the first remainder that fails.
+fn failing_complement<T: Clone>(
+    pieces: &[&[T]],
+    still_fails: &mut impl FnMut(&[T]) -> bool,
+) -> Option<Vec<T>> {
+    // With two pieces, each remainder is the other piece, which has been tried.
+    if pieces.len() <= 2 {
+        return None;
+    }
+    for index in 0..pieces.len() {
+        let mut complement = pieces[..index].concat();
+        complement.extend(pieces[index + 1..].concat());
+        if still_fails(&complement) {
+            return Some(complement);
+        }
+    }
+    None
 }
 
 /// Splits the items into `count` chunks of nearly equal length.

@@ -32,6 +32,9 @@ const MAX_CONTROLS: usize = 3;
 /// Number of seeds after the failing one to search for control seeds.
 const CONTROL_SEEDS: u64 = 20;
 
+/// Number of runs that [`failure_kind`] takes: it repeats the run to see that it is reproducible.
+const RUNS_PER_CHECK: u64 = 2;
+
 /// The result of one attempt.
 #[derive(Clone)]
 struct Attempt {
@@ -76,6 +79,8 @@ pub(crate) fn shrink(
         bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
     };
 
+    // Search for a smaller run. These kinds of failure are bugs under any plan; the others need
+    // control seeds.
     let is_plan_independent = matches!(
         kind,
         CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock
@@ -85,7 +90,7 @@ pub(crate) fn shrink(
         seed,
         controls: Vec::new(),
         budget,
-        runs: 3,
+        runs: RUNS_PER_CHECK + 1,
         cache: BTreeMap::new(),
         plan: Plan::default(),
         best: original.clone(),
@@ -103,6 +108,7 @@ pub(crate) fn shrink(
         ));
     }
 
+    // Check that the smallest run is reproducible.
     let Search { plan, best, runs, .. } = search;
     thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed))
         .context("the shrunk run is not reproducible")?;
@@ -119,7 +125,7 @@ pub(crate) fn shrink(
         after: best.size(),
         plan,
         faults,
-        runs: runs + 2,
+        runs: runs + RUNS_PER_CHECK,
         exhausted: runs >= budget,
         note,
     })

@@ -1,7 +1,7 @@
 //! The process of a program: executes the proxy's requests.
 
 use super::message::{self, Action, Command, Request, SETUP_PREFIX, Setup};
-use super::tasks::{self, Kind, act};
+use super::tasks::{self, Kind, Tasks, act};
 use super::{Call, Environment, Programs, host};
 use crate::process::RequestHandler;
 use labrpc::{Handler, decode, encode};
@@ -19,8 +19,11 @@ const MAX_LAST_ACTIONS: usize = 10_000;
 pub(super) fn new_handler() -> RequestHandler {
     let mut handler: Option<RequestHandler> = None;
     Box::new(move |request| {
-        if let (None, Some(setup)) = (&handler, request.strip_prefix(SETUP_PREFIX)) {
-            handler = Some(start(decode(setup).expect("the proxy sends a valid setup")));
+        if handler.is_none()
+            && let Some(setup) = request.strip_prefix(SETUP_PREFIX)
+        {
+            let mut guest = Guest::start(decode(setup).expect("the proxy sends a valid setup"));
+            handler = Some(Box::new(move |request| guest.run_turn(request)));
             return Vec::new();
         }
         handler.get_or_insert_with(Programs::get().fallback)(request)
@@ -30,78 +33,106 @@ pub(super) fn new_handler() -> RequestHandler {
 /// Records printed text, in order with the other actions. Returns false if this is not a guest.
 pub(in crate::process) fn capture_print(text: &str) -> bool {
     tasks::with(|tasks| {
-        // An incomplete line ends with its turn.
+        // Poll no further task in this turn, because an incomplete line ends only with the turn.
         tasks.may_continue.set(false);
-        tasks.is_started.get().then(|| act(Action::Print(text.to_owned()))).is_some()
+        if !tasks.is_started.get() {
+            return false;
+        }
+        act(Action::Print(text.to_owned()));
+        true
     })
 }
 
 /// Returns the response for a turn that cannot be completed, if this is a guest.
 pub(in crate::process) fn interrupt() -> Option<Vec<u8>> {
     tasks::with(|tasks| {
-        let mut actions = tasks.actions.try_borrow_mut().ok().filter(|_| tasks.is_started.get())?;
+        if !tasks.is_started.get() {
+            return None;
+        }
+        let mut actions = tasks.actions.try_borrow_mut().ok()?;
         actions.truncate(MAX_LAST_ACTIONS);
         actions.push(Action::Interrupted);
         Some(encode(&*actions))
     })
 }
 
-/// Returns the function of tokio's that the code has called, although it cannot be simulated.
+/// Returns the tokio function that the code has called, although it cannot be simulated.
 pub(in crate::process) fn take_refused_call() -> Option<(Refused, &'static Location<'static>)> {
     tasks::with(|tasks| tasks.refused_call.take())
 }
 
-fn start(setup: Setup) -> RequestHandler {
-    let host = host::start(setup);
-    let recorder = host.recorder().clone();
-    let handlers: Rc<RefCell<BTreeMap<&str, Rc<dyn Handler>>>> = Rc::default();
-    let registry = handlers.clone();
-    let environment = Environment {
-        host,
-        dial: Rc::new(host::dial),
-        serve: Rc::new(move |service, handler| {
-            act(Action::Serve(service.to_owned()));
-            registry.borrow_mut().insert(service, handler);
-        }),
-    };
-    let mut program: Option<Rc<dyn Any>> = None;
-    tasks::with(|tasks| tasks.is_started.set(true));
-    Box::new(move |request| {
+/// A program, and what it has registered.
+struct Guest {
+    environment: Environment,
+    /// The handler of each service.
+    handlers: Rc<RefCell<BTreeMap<&'static str, Rc<dyn Handler>>>>,
+    /// `None` until the program has started, and after it has been dropped.
+    program: Option<Rc<dyn Any>>,
+}
+
+impl Guest {
+    fn start(setup: Setup) -> Guest {
+        let handlers = Rc::new(RefCell::new(BTreeMap::new()));
+        let registry = handlers.clone();
+        let environment = Environment {
+            host: host::start(setup),
+            dial: Rc::new(host::dial),
+            serve: Rc::new(move |service, handler| {
+                act(Action::Serve(service.to_owned()));
+                registry.borrow_mut().insert(service, handler);
+            }),
+        };
+        tasks::with(|tasks| tasks.is_started.set(true));
+        Guest { environment, handlers, program: None }
+    }
+
+    /// Executes one request of the proxy, and returns the encoded actions.
+    fn run_turn(&mut self, request: &[u8]) -> Vec<u8> {
         let Request { now, last_record, completed, may_continue, command } =
             decode(request).expect("the proxy sends valid requests");
-        recorder.resume_after(last_record);
+        self.environment.host.recorder().resume_after(last_record);
         tasks::with(|tasks| {
-            // Only now, because a misuse ends the process after its turn.
+            // Clear the previous turn's actions only now. A misuse ends the process after its turn,
+            // and `interrupt` still needs them then.
             tasks.actions.borrow_mut().clear();
+
+            // Catch up with the proxy.
             tasks.now.set(now);
             tasks.may_continue.set(may_continue);
-            completed.into_iter().for_each(|(id, result)| tasks.complete(id, result));
-            match command {
-                Command::Call { task, function, argument } => {
-                    let mut entries = Programs::get().entries.iter().copied().flatten();
-                    let entry = entries.find(|entry| entry.name() == function);
-                    let entry = entry.unwrap_or_else(|| panic!("`{function}` is not offered"));
-                    let (environment, program) = (&environment, &mut program);
-                    tasks.current_task.set(task);
-                    let future = entry.call(Call { environment, program, argument: &argument });
-                    tasks.add_task(task, Kind::Function, future);
-                    tasks.run(task);
-                }
-                Command::Handle { task, service, request } => {
-                    let response = handlers.borrow()[&*service].handle(message::unpack(request));
-                    tasks.add_task(
-                        task,
-                        Kind::Handler,
-                        Box::pin(async { encode(&response.await.map(message::pack)) }),
-                    );
-                    tasks.run(task);
-                }
-                Command::Poll(task) => tasks.run(task),
-                Command::Cancel(task) => tasks.remove_task(task),
-                Command::DropProgram => program = None,
+            for (id, result) in completed {
+                tasks.complete(id, result);
             }
+
+            self.execute(command, tasks);
             tasks.drop_unused_alarms();
             message::encode(&*tasks.actions.borrow())
         })
-    })
+    }
+
+    fn execute(&mut self, command: Command, tasks: &Tasks) {
+        match command {
+            Command::Call { task, function, argument } => {
+                let mut entries = Programs::get().entries.iter().copied().flatten();
+                let entry = entries.find(|entry| entry.name() == function);
+                let entry = entry.unwrap_or_else(|| panic!("`{function}` is not offered"));
+                tasks.current_task.set(task);
+                let future = entry.call(Call {
+                    environment: &self.environment,
+                    program: &mut self.program,
+                    argument: &argument,
+                });
+                tasks.add_task(task, Kind::Function, future);
+                tasks.run(task);
+            }
+            Command::Handle { task, service, request } => {
+                let response = self.handlers.borrow()[&*service].handle(message::unpack(request));
+                let future = Box::pin(async { encode(&response.await.map(message::pack)) });
+                tasks.add_task(task, Kind::Handler, future);
+                tasks.run(task);
+            }
+            Command::Poll(task) => tasks.run(task),
+            Command::Cancel(task) => tasks.remove_task(task),
+            Command::DropProgram => self.program = None,
+        }
+    }
 }

@@ -20,13 +20,13 @@ use tarpc::client::RpcError;
 use tokio::world::Alarm;
 use tracecheck_schema::{Record, Server, Trace, write_record};
 
-/// Creates the host, and makes it the world of tokio's functions.
+/// Creates the host, and routes the code's calls to tokio through it.
 pub(super) fn start(setup: Setup) -> Rc<dyn Host> {
     let Setup { position, is_recorded, stream_keys, records, last_written } = setup;
     let [draws, choices] = stream_keys.map(|key| RefCell::new(Stream::from_key(key)));
     let recorder = Recorder::new(Rc::new(GuestSink { is_recorded }), position.node, position.inc);
     let records = records.into_iter().map(|(number, record)| (number, record.into_vec())).collect();
-    let disk = DiskCopy { records, last_written, pending_truncation: (0, 0) };
+    let disk = DiskCopy { records, last_written, pending_truncation: Truncation::default() };
     let disk = Rc::new(GuestDisk(Rc::new(RefCell::new(disk))));
     let host = Rc::new(GuestHost { recorder, disk, draws });
     tokio::world::enter(Some(Rc::new(GuestTokio { host: host.clone(), choices })));
@@ -122,7 +122,8 @@ impl Sink for GuestSink {
         if record.event.action().trace() == Trace::Utrace {
             let mut line = Vec::new();
             write_record(&record, &mut line);
-            return act(Action::Traced(String::from_utf8_lossy(&line).into_owned()));
+            act(Action::Traced(String::from_utf8_lossy(&line).into_owned()));
+            return;
         }
         let Record { event, state, cause, .. } = record;
         act(Action::Record { event: CompactEvent(event), state, cause });
@@ -156,8 +157,14 @@ struct GuestDisk(Rc<RefCell<DiskCopy>>);
 struct DiskCopy {
     records: Vec<(u64, Vec<u8>)>,
     last_written: u64,
-    /// Records numbered below the first value are dropped once the second is durable.
-    pending_truncation: (u64, u64),
+    pending_truncation: Truncation,
+}
+
+/// Records numbered below `first_kept` are dropped once record `durable_at` is durable.
+#[derive(Clone, Copy, Default)]
+struct Truncation {
+    first_kept: u64,
+    durable_at: u64,
 }
 
 impl Disk for GuestDisk {
@@ -177,7 +184,7 @@ impl Disk for GuestDisk {
             (&mut wait).await;
             act(Action::Synced(wait.id()));
             let disk = &mut *disk.borrow_mut();
-            let (first_kept, durable_at) = disk.pending_truncation;
+            let Truncation { first_kept, durable_at } = disk.pending_truncation;
             if last_written >= durable_at {
                 disk.records.retain(|(number, _)| *number >= first_kept);
             }
@@ -192,7 +199,7 @@ impl Disk for GuestDisk {
     fn forget_before(&self, number: u64) {
         act(Action::ForgetBefore(number));
         let disk = &mut *self.0.borrow_mut();
-        disk.pending_truncation = (number, disk.last_written);
+        disk.pending_truncation = Truncation { first_kept: number, durable_at: disk.last_written };
     }
 
     fn size(&self) -> u64 {

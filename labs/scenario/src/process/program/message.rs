@@ -15,6 +15,16 @@ pub(super) const SETUP_PREFIX: &[u8] = b"program ";
 
 /// Identifies a task. The proxy chooses odd numbers, and the guest even ones.
 pub(super) type TaskId = u64;
+/// The distance between the IDs that one side chooses, which keeps them all odd or all even.
+pub(super) const ID_STEP: u64 = 2;
+/// The proxy's IDs follow this one. The guest's follow 0.
+pub(super) const PROXY_ID_BASE: TaskId = 1;
+
+/// Returns whether only the proxy may choose this ID.
+pub(super) fn is_proxy_id(id: TaskId) -> bool {
+    id % ID_STEP == PROXY_ID_BASE
+}
+
 /// Identifies something that the guest waits for: a sleep, a sync or a call.
 pub(super) type WaitId = u64;
 pub(super) type CallResult = Result<BytePacket, ServerError>;

@@ -1,11 +1,15 @@
 //! The judging side of a program in another process. It has a task for each of the guest's tasks,
 //! and performs the guest's actions on the node's simulated host.
 //!
+//! The *guest* is the program's process. In each *turn*, the proxy sends it one command and
+//! receives its actions. A *wait* is a sleep, a sync or a call that the guest has started.
+//!
 //! Invariant: the guest is not trusted. Whatever it sends, it acts only as its own node, and only
 //! while that incarnation is alive.
 
 use super::message::{
-    self, Action, CallResult, Command, CompactEvent, Request, SETUP_PREFIX, Setup, TaskId, WaitId,
+    self, Action, CallResult, Command, CompactEvent, ID_STEP, PROXY_ID_BASE, Request, SETUP_PREFIX,
+    Setup, TaskId, WaitId,
 };
 use super::{Environment, Programs, decode_result};
 use crate::process::{RequestHandler, reject};
@@ -25,6 +29,7 @@ use tracecheck_schema::{Event, KitEvent, Line, Node, Stamp, State, Trace, read_l
 
 pub(super) const INVALID_RESPONSE: &str = "sent an invalid response";
 
+/// Returns whether an event that the guest reports has really happened.
 type Audit = Box<dyn FnMut(&Event) -> bool>;
 
 /// The scenario's handle. Dropping it drops the program.
@@ -33,8 +38,10 @@ pub(super) struct Remote(Rc<Proxy>);
 struct Proxy {
     node: ExternalNode,
     environment: Environment,
+    /// Sends a request to the guest, and blocks until it responds.
     transport: RefCell<RequestHandler>,
     tasks: RefCell<BTreeMap<TaskId, Task>>,
+    /// The last task ID that the proxy has chosen.
     last_task: Cell<TaskId>,
     waits: RefCell<BTreeMap<WaitId, Wait>>,
     /// The waits that have been woken since the last request.
@@ -42,9 +49,11 @@ struct Proxy {
     /// The last observation, unless the guest has run since.
     observation: RefCell<Option<Observation>>,
     audit: RefCell<Audit>,
+    /// The size of the disk when a sync last completed.
     synced_bytes: Cell<u64>,
 }
 
+/// The cached result of a function that changes nothing.
 struct Observation {
     function: &'static str,
     result: Rc<[u8]>,
@@ -55,7 +64,17 @@ enum Task {
     Spawned(IdleTask),
     /// A future in this process waits for its result.
     Awaited(Waker),
+    /// It has ended with this result, which the future has not taken yet.
     Finished(Vec<u8>),
+}
+
+/// Which tasks the guest may poll in a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TurnScope {
+    /// Only the command's task, because the caller has more to do afterwards.
+    OneTask,
+    /// Also the tasks that it wakes, provided that nothing else could run before them.
+    WokenTasks,
 }
 
 struct Wait {
@@ -109,6 +128,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Remote {
+    /// Sends the node's initial state to a new process.
     pub(super) fn new(
         node: ExternalNode,
         environment: Environment,
@@ -129,7 +149,7 @@ impl Remote {
             environment,
             transport: RefCell::new(transport),
             tasks: RefCell::default(),
-            last_task: Cell::new(1),
+            last_task: Cell::new(PROXY_ID_BASE),
             waits: RefCell::default(),
             woken: Arc::default(),
             observation: RefCell::default(),
@@ -138,6 +158,7 @@ impl Remote {
         }))
     }
 
+    /// Calls a function that must finish within one turn.
     pub(super) fn call(&self, function: &str, argument: Vec<u8>) -> Vec<u8> {
         let mut call = self.call_async(function, argument);
         match Pin::new(&mut call).poll(&mut Context::from_waker(Waker::noop())) {
@@ -148,13 +169,20 @@ impl Remote {
 
     pub(super) fn call_async(&self, function: &str, argument: Vec<u8>) -> RemoteTask {
         let function = function.to_owned();
-        RemoteTask::new(&self.0, false, |task| Command::Call { task, function, argument })
+        RemoteTask::new(&self.0, TurnScope::OneTask, |task| Command::Call {
+            task,
+            function,
+            argument,
+        })
     }
 
+    /// Calls a function that changes nothing, unless its result is cached.
     pub(super) fn observe(&self, function: &'static str) -> Rc<[u8]> {
-        let known = self.0.observation.take().filter(|known| known.function == function);
-        let result =
-            known.map_or_else(|| self.call(function, Vec::new()).into(), |known| known.result);
+        let cached = self.0.observation.take();
+        let result = match cached {
+            Some(cached) if cached.function == function => cached.result,
+            _ => self.call(function, Vec::new()).into(),
+        };
         self.0.observation.replace(Some(Observation { function, result: result.clone() }));
         result
     }
@@ -180,15 +208,14 @@ pub(super) struct RemoteTask {
     id: TaskId,
     /// The command that creates the task, until it is sent.
     start: Option<Command>,
-    /// Whether the future's own task does nothing else while the future is pending.
-    is_whole_task: bool,
+    scope: TurnScope,
 }
 
 impl RemoteTask {
-    fn new(proxy: &Rc<Proxy>, is_whole_task: bool, start: impl FnOnce(TaskId) -> Command) -> Self {
-        let id = proxy.last_task.get() + 2;
+    fn new(proxy: &Rc<Proxy>, scope: TurnScope, start: impl FnOnce(TaskId) -> Command) -> Self {
+        let id = proxy.last_task.get() + ID_STEP;
         proxy.last_task.set(id);
-        RemoteTask { proxy: proxy.clone(), id, start: Some(start(id)), is_whole_task }
+        RemoteTask { proxy: proxy.clone(), id, start: Some(start(id)), scope }
     }
 
     fn take_result(&self) -> Option<Vec<u8>> {
@@ -209,7 +236,7 @@ impl Future for RemoteTask {
         }
         let command = self.start.take().unwrap_or(Command::Poll(self.id));
         self.proxy.tasks.borrow_mut().insert(self.id, Task::Awaited(cx.waker().clone()));
-        self.proxy.run_turn(command, self.is_whole_task);
+        self.proxy.run_turn(command, self.scope);
         self.take_result().map_or(Poll::Pending, Poll::Ready)
     }
 }
@@ -223,6 +250,7 @@ impl Drop for RemoteTask {
     }
 }
 
+/// Passes the requests for one service to the guest.
 struct RemoteHandler {
     proxy: Rc<Proxy>,
     service: &'static str,
@@ -234,8 +262,11 @@ impl Handler for RemoteHandler {
         request: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
         let (service, request) = (self.service.to_owned(), message::pack(request));
-        let task =
-            RemoteTask::new(&self.proxy, true, |task| Command::Handle { task, service, request });
+        let task = RemoteTask::new(&self.proxy, TurnScope::WokenTasks, |task| Command::Handle {
+            task,
+            service,
+            request,
+        });
         let from = self.proxy.id();
         Box::pin(async move {
             let response = decode_result::<CallResult>(&task.await)?;
@@ -252,21 +283,24 @@ impl Proxy {
     /// Runs a destructor in the guest, unless it can have no effect.
     fn run_destructor(self: &Rc<Self>, command: Command) {
         if self.node.can_run() {
-            self.run_turn(command, false);
+            self.run_turn(command, TurnScope::OneTask);
         }
     }
 
-    fn run_turn(self: &Rc<Self>, command: Command, is_whole_task: bool) {
+    /// Sends a command to the guest, and performs the actions in its response.
+    fn run_turn(self: &Rc<Self>, command: Command, scope: TurnScope) {
         self.observation.take();
         let host = &self.environment.host;
         let request = message::encode(&Request {
             now: host.now(),
             last_record: host.recorder().position().seq,
             completed: self.take_completed(),
-            may_continue: is_whole_task && self.node.runs_alone(),
+            may_continue: scope == TurnScope::WokenTasks && self.node.runs_alone(),
             command,
         });
         let response = self.transport.borrow_mut()(&request);
+
+        // An action can crash the node. Those that follow it must have no effect on the world.
         for action in decode_result::<Vec<Action>>(&response) {
             if self.node.is_alive() || matches!(action, Action::Finish(..) | Action::Interrupted) {
                 self.perform(action);
@@ -274,25 +308,34 @@ impl Proxy {
         }
     }
 
+    /// Returns the waits that have completed since the last turn, with their results.
     fn take_completed(&self) -> Vec<(WaitId, Option<CallResult>)> {
         let woken = std::mem::take(&mut *lock(&self.woken));
-        let complete = |id| {
-            let mut wait = self.waits.borrow_mut().remove(&id)?;
-            // Polling a sync completes it, which is up to the guest.
-            let is_sync = matches!(wait.future, WaitFuture::Sync(_));
-            if !is_sync && let Poll::Ready(result) = wait.poll() {
-                return Some((id, result));
+        let mut completed = Vec::new();
+        for id in woken {
+            let Some(mut wait) = self.waits.borrow_mut().remove(&id) else { continue };
+
+            // Report a sync without polling it. Polling completes it, which must not happen until
+            // the guest sends `Action::Synced`.
+            if matches!(wait.future, WaitFuture::Sync(_)) {
+                self.waits.borrow_mut().insert(id, wait);
+                completed.push((id, None));
+                continue;
             }
-            self.waits.borrow_mut().insert(id, wait);
-            is_sync.then_some((id, None))
-        };
-        woken.into_iter().filter_map(complete).collect()
+
+            match wait.poll() {
+                Poll::Ready(result) => completed.push((id, result)),
+                Poll::Pending => {
+                    self.waits.borrow_mut().insert(id, wait);
+                }
+            }
+        }
+        completed
     }
 
+    /// Performs one of the guest's actions. Ends the run if it is invalid.
     fn perform(self: &Rc<Self>, action: Action) {
         let Environment { host, dial, serve } = &self.environment;
-        let known =
-            |name: &str| Programs::service(name).unwrap_or_else(|| reject(INVALID_RESPONSE));
         match action {
             Action::Record { event: CompactEvent(event), state, cause } => {
                 self.record(event, state, cause);
@@ -303,7 +346,7 @@ impl Proxy {
             },
             Action::Print(text) => labrpc::print(format_args!("{text}"), true),
             Action::Serve(service) => {
-                let service = known(&service);
+                let service = known_service(&service);
                 serve(service, Rc::new(RemoteHandler { proxy: self.clone(), service }));
             }
             Action::Spawn(id) => self.add_task(id),
@@ -313,29 +356,37 @@ impl Proxy {
                 self.wait(id, WaitFuture::Sleep(host.sleep_until(until)))
             }
             Action::Call { id, to, service, stamp, body } => {
-                let call = dial(to, known(&service)).call(Packet { from: self.id(), stamp, body });
+                let call =
+                    dial(to, known_service(&service)).call(Packet { from: self.id(), stamp, body });
                 self.wait(id, WaitFuture::Call(call));
             }
             Action::Sync(id) => self.wait(id, WaitFuture::Sync(host.disk().sync())),
-            Action::Synced(id) => {
-                let wait = self.waits.borrow_mut().remove(&id);
-                if wait.is_none_or(|mut wait| wait.poll().is_pending()) {
-                    reject(INVALID_RESPONSE);
-                }
-                self.synced_bytes.set(host.disk().size());
-            }
+            Action::Synced(id) => self.finish_sync(id),
             Action::Await(id, task) => self.set_waker(id, task),
             Action::Abandon(id) => drop(self.waits.borrow_mut().remove(&id)),
             Action::Write(record) => drop(host.disk().write(&record)),
             Action::ForgetBefore(number) => host.disk().forget_before(number),
             Action::Interrupted => {
-                // This ends the run, if the guest has told the truth.
+                // Read the next frame, which says why the process has ended, and ends the run. If
+                // the guest responds instead, its claim was false.
                 self.transport.borrow_mut()(&[]);
                 reject(INVALID_RESPONSE);
             }
         }
     }
 
+    /// Completes a sync that the guest has seen. Ends the run if the disk has not finished it.
+    fn finish_sync(&self, id: WaitId) {
+        let Some(mut wait) = self.waits.borrow_mut().remove(&id) else { reject(INVALID_RESPONSE) };
+        let poll = wait.poll();
+        drop(wait);
+        if poll.is_pending() {
+            reject(INVALID_RESPONSE);
+        }
+        self.synced_bytes.set(self.environment.host.disk().size());
+    }
+
+    /// Adds an event of the guest to the trace. Ends the run if it is forged.
     fn record(&self, event: Event, state: Option<State>, cause: Option<Stamp>) {
         if !may_record(self.id(), &event) || !self.audit.borrow_mut()(&event) {
             reject("recorded an event that did not happen");
@@ -343,13 +394,20 @@ impl Proxy {
         self.environment.host.recorder().record(event, state, cause);
     }
 
+    /// Mirrors a task that the guest has spawned. Each poll of the mirror is a turn.
     fn add_task(self: &Rc<Self>, id: TaskId) {
         let proxy = self.clone();
         let task = self.node.add_task(Box::pin(poll_fn(move |_| {
-            proxy.run_turn(Command::Poll(id), true);
+            proxy.run_turn(Command::Poll(id), TurnScope::WokenTasks);
             Poll::Pending
         })));
-        if id % 2 == 1 || self.tasks.borrow_mut().insert(id, Task::Spawned(task)).is_some() {
+
+        // The ID must be one of the guest's, and unused.
+        if message::is_proxy_id(id) {
+            reject(INVALID_RESPONSE);
+        }
+        let previous = self.tasks.borrow_mut().insert(id, Task::Spawned(task));
+        if previous.is_some() {
             reject(INVALID_RESPONSE);
         }
     }
@@ -375,16 +433,20 @@ impl Proxy {
         }
     }
 
+    /// Starts a wait on behalf of the guest.
     fn wait(&self, id: WaitId, future: WaitFuture) {
         let relay = Arc::new(Relay { id, woken: self.woken.clone(), task: Mutex::default() });
         let mut wait = Wait { future, relay };
-        // Sleeps, syncs and calls all take time.
-        if wait.poll().is_ready() {
+
+        // Poll it once to register the relay. It cannot be ready, because every wait takes time.
+        let poll = wait.poll();
+        if poll.is_ready() {
             reject(INVALID_RESPONSE);
         }
         self.waits.borrow_mut().insert(id, wait);
     }
 
+    /// Makes a wait wake this task, and wakes it now if the wait is already over.
     fn set_waker(&self, id: WaitId, task: TaskId) {
         let waker = self.waker(task);
         if lock(&self.woken).contains(&id) {
@@ -394,6 +456,11 @@ impl Proxy {
             *lock(&wait.relay.task) = waker;
         }
     }
+}
+
+/// Returns the service that the guest has named. Ends the run if there is none.
+fn known_service(name: &str) -> &'static str {
+    Programs::service(name).unwrap_or_else(|| reject(INVALID_RESPONSE))
 }
 
 /// Returns whether an event is a node's to record, and not the scenario's or the network's.

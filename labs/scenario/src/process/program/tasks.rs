@@ -1,7 +1,10 @@
 //! The tasks of a program in its own process, and what they wait for. The proxy decides when they
 //! run.
+//!
+//! This process is the *guest*. It handles one request of the proxy at a time, which is a *turn*,
+//! and responds with the [`Action`]s that the code has taken.
 
-use super::message::{Action, CallResult, TaskId, WaitId};
+use super::message::{Action, CallResult, ID_STEP, TaskId, WaitId};
 use labrpc::LocalBoxFuture;
 use labrpc_sim::{Refused, with_budget};
 use std::cell::{Cell, RefCell};
@@ -21,27 +24,38 @@ thread_local! {
     static TASKS: Tasks = Tasks::default();
 }
 
+/// The state of the guest's executor.
 #[derive(Default)]
 pub(super) struct Tasks {
+    /// Whether this process runs a program, as opposed to a Raft core.
     pub(super) is_started: Cell<bool>,
+    /// The virtual time of this turn.
     pub(super) now: Cell<Duration>,
     /// What the code has done in this turn.
     pub(super) actions: RefCell<Vec<Action>>,
+    /// Whether this turn may also poll the tasks that it wakes.
     pub(super) may_continue: Cell<bool>,
+    /// The last ID of a spawned task or a wait.
     last_id: Cell<u64>,
     tasks: RefCell<BTreeMap<TaskId, Task>>,
+    /// The task that is being polled, or was polled last.
     pub(super) current_task: Cell<TaskId>,
     /// The task that the proxy has already woken for the wait that is being completed.
     woken_by_proxy: Cell<Option<TaskId>>,
     waits: RefCell<BTreeMap<WaitId, WaitState>>,
-    /// The sleeps of tokio's. Their owners do not tell when they drop one.
+    /// The timers behind `tokio::time`, each with its wait. Dropping a timer does not notify this
+    /// executor, so [`Tasks::drop_unused_alarms`] looks for dropped ones.
     alarms: RefCell<Vec<(Weak<Alarm>, Wait)>>,
+    /// The first call to a tokio function that cannot be simulated.
     pub(super) refused_call: Cell<Option<(Refused, &'static Location<'static>)>>,
 }
 
+/// What started a task.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
+    /// The code has spawned it.
     Spawned,
+    /// It handles a request from the network.
     Handler,
     /// The scenario awaits it, in a task that does other things too.
     Function,
@@ -51,6 +65,7 @@ struct Task {
     kind: Kind,
     /// `None` while the task is being polled.
     future: Option<(LocalBoxFuture<'static, Vec<u8>>, Waker)>,
+    /// Whether it has been woken since it was last polled.
     is_woken: bool,
 }
 
@@ -58,20 +73,28 @@ struct Task {
 struct WaitState {
     is_complete: bool,
     result: Option<CallResult>,
-    waiter: Option<(TaskId, Waker)>,
+    waiter: Option<Waiter>,
+}
+
+/// The task that last polled a wait.
+struct Waiter {
+    task: TaskId,
+    waker: Waker,
 }
 
 pub(super) fn with<T>(action: impl FnOnce(&Tasks) -> T) -> T {
     TASKS.with(action)
 }
 
+/// Adds an action to this turn's response.
 pub(super) fn act(action: Action) {
     TASKS.with(|tasks| tasks.actions.borrow_mut().push(action));
 }
 
 impl Tasks {
+    /// Returns the next even ID. The odd ones are the proxy's.
     fn new_id(&self) -> u64 {
-        self.last_id.set(self.last_id.get() + 2);
+        self.last_id.set(self.last_id.get() + ID_STEP);
         self.last_id.get()
     }
 
@@ -96,48 +119,75 @@ impl Tasks {
         id
     }
 
+    /// Asks the proxy to schedule a task, unless it is scheduled already.
     pub(super) fn wake(&self, id: TaskId) {
-        let mut tasks = self.tasks.borrow_mut();
-        if let Some(task) = tasks.get_mut(&id).filter(|_| self.woken_by_proxy.get() != Some(id))
-            && !std::mem::replace(&mut task.is_woken, true)
+        if self.woken_by_proxy.get() == Some(id) {
+            return;
+        }
+        if let Some(task) = self.tasks.borrow_mut().get_mut(&id)
+            && !task.is_woken
         {
+            task.is_woken = true;
             act(Action::Wake(id));
         }
     }
 
     /// Polls a task and, if the proxy allows it, the tasks that are woken, as its executor would.
-    pub(super) fn run(&self, first: TaskId) {
-        let kind_of = |id| self.tasks.borrow().get(&id).map(|task| task.kind);
-        // The network sends a handler's response before the next task runs.
-        let ends_turn = |id| (kind_of(id) == Some(Kind::Handler)) & self.poll(id);
-        if ends_turn(first) {
+    pub(super) fn run(&self, id: TaskId) {
+        // End the turn when a handler finishes, because the network sends its response before the
+        // next task runs.
+        let kind = self.kind_of(id);
+        let is_finished = self.poll(id);
+        if is_finished && kind == Some(Kind::Handler) {
             return;
         }
-        for _ in (1..MAX_POLLS).take_while(|_| self.may_continue.get()) {
-            let woken = self.actions.borrow().iter().enumerate().find_map(|action| match action {
-                (index, Action::Wake(id)) => Some((index, *id)),
-                _ => None,
-            });
-            let Some((index, id)) = woken.filter(|(_, id)| kind_of(*id) != Some(Kind::Function))
-            else {
-                return;
-            };
-            if ends_turn(id) {
-                // The wake-up stays, so that the proxy's task picks up the response.
+
+        // Poll the woken tasks in the order in which they were woken.
+        for _ in 1..MAX_POLLS {
+            if !self.may_continue.get() {
                 return;
             }
-            self.actions.borrow_mut().remove(index);
+            let Some((position, woken_id)) = self.first_wake_up() else { return };
+
+            // Leave a function to the proxy, which must also run the rest of the scenario's task.
+            let kind = self.kind_of(woken_id);
+            if kind == Some(Kind::Function) {
+                return;
+            }
+
+            // Remove the wake-up once it is handled. That of a finished handler stays, so that the
+            // proxy's task picks up the response.
+            let is_finished = self.poll(woken_id);
+            if is_finished && kind == Some(Kind::Handler) {
+                return;
+            }
+            self.actions.borrow_mut().remove(position);
         }
+    }
+
+    fn kind_of(&self, id: TaskId) -> Option<Kind> {
+        self.tasks.borrow().get(&id).map(|task| task.kind)
+    }
+
+    /// Returns the position of the first [`Action::Wake`] in this turn's actions, and its task.
+    fn first_wake_up(&self) -> Option<(usize, TaskId)> {
+        for (position, action) in self.actions.borrow().iter().enumerate() {
+            if let Action::Wake(id) = action {
+                return Some((position, *id));
+            }
+        }
+        None
     }
 
     /// Polls a task. Returns whether it has finished.
     fn poll(&self, id: TaskId) -> bool {
-        let take_future = |task: &mut Task| {
-            task.is_woken = false;
-            task.future.take()
-        };
-        let future = self.tasks.borrow_mut().get_mut(&id).and_then(take_future);
-        let Some((mut future, waker)) = future else { return false };
+        // Take the future out of the table, because polling it can add and wake tasks.
+        let mut tasks = self.tasks.borrow_mut();
+        let Some(task) = tasks.get_mut(&id) else { return false };
+        task.is_woken = false;
+        let Some((mut future, waker)) = task.future.take() else { return false };
+        drop(tasks);
+
         self.current_task.set(id);
         let poll = with_budget(|| future.as_mut().poll(&mut Context::from_waker(&waker)));
         if let Poll::Ready(result) = poll {
@@ -152,22 +202,29 @@ impl Tasks {
         false
     }
 
+    /// Drops a task that has finished or was cancelled.
     pub(super) fn remove_task(&self, id: TaskId) {
+        // Drop it after the table is released, because its destructors can use the table.
         let task = self.tasks.borrow_mut().remove(&id);
         drop(task);
         self.drop_unused_alarms();
-        // A future that has moved to another task need not be polled again before it is complete.
-        // The proxy then needs some task to wake.
-        let mut keeper = None;
+
+        // Hand the task's remaining waits to a placeholder task that never finishes. Their futures
+        // have moved to other tasks, which need not poll them again before they complete, and the
+        // proxy needs some task to wake.
+        let mut placeholder = None;
         for (wait, state) in self.waits.borrow_mut().iter_mut() {
-            if let Some((task, _)) = state.waiter.as_mut().filter(|(task, _)| *task == id) {
-                *task = *keeper
+            if let Some(waiter) = &mut state.waiter
+                && waiter.task == id
+            {
+                waiter.task = *placeholder
                     .get_or_insert_with(|| self.add_spawned(Box::pin(std::future::pending())));
-                act(Action::Await(*wait, *task));
+                act(Action::Await(*wait, waiter.task));
             }
         }
     }
 
+    /// Starts a sleep that rings `alarm` when it ends.
     pub(super) fn set_alarm(&self, until: Duration, alarm: Weak<Alarm>) {
         let mut wait = Wait::start(|id| Action::Sleep { id, until });
         let waker = Waker::from(Arc::new(AlarmWaker(alarm.clone())));
@@ -179,12 +236,16 @@ impl Tasks {
         self.alarms.borrow_mut().retain(|(alarm, _)| alarm.strong_count() > 0);
     }
 
+    /// Completes a wait that the proxy has reported, and wakes its waiter.
     pub(super) fn complete(&self, id: WaitId, result: Option<CallResult>) {
-        let waiter = self.waits.borrow_mut().get_mut(&id).and_then(|state| {
-            (state.is_complete, state.result) = (true, result);
-            state.waiter.take()
-        });
-        if let Some((task, waker)) = waiter {
+        let mut waits = self.waits.borrow_mut();
+        let Some(state) = waits.get_mut(&id) else { return };
+        state.is_complete = true;
+        state.result = result;
+        let waiter = state.waiter.take();
+        drop(waits);
+
+        if let Some(Waiter { task, waker }) = waiter {
             self.woken_by_proxy.set(Some(task));
             waker.wake();
             self.woken_by_proxy.set(None);
@@ -208,7 +269,7 @@ impl Wake for TaskWaker {
     }
 }
 
-/// Completes when the proxy reports it. Only calls have a result.
+/// A sleep, a sync or a call, which completes when the proxy reports it. Only calls have a result.
 pub(super) struct Wait(WaitId);
 
 impl Wait {
@@ -236,9 +297,11 @@ impl Future for Wait {
             if state.is_complete {
                 return Poll::Ready(state.result.take());
             }
+
+            // Tell the proxy which task to wake, unless it knows already.
             let task = tasks.current_task.get();
-            let previous = state.waiter.replace((task, cx.waker().clone()));
-            if previous.is_none_or(|(previous, _)| previous != task) {
+            let previous = state.waiter.replace(Waiter { task, waker: cx.waker().clone() });
+            if previous.is_none_or(|previous| previous.task != task) {
                 act(Action::Await(self.0, task));
             }
             Poll::Pending
