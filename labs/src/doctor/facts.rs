@@ -13,6 +13,7 @@ use scenario::line::{GuaranteeLine, Line};
 use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use terminal_size::{Width, terminal_size_of};
 use toml_edit::{DocumentMut, Item};
 
 /// The facts about this machine.
@@ -106,21 +107,7 @@ impl Facts {
     pub fn gather(build: bool) -> Facts {
         let workspace = Workspace::current();
         let root = workspace.as_ref().ok().map(|workspace| workspace.root.as_path());
-        let tool_version = |variable: &str, name: &str| {
-            version(std::env::var_os(variable).as_deref().unwrap_or_else(|| name.as_ref()))
-        };
-        let disk = root.map(targets::directory).and_then(|directory| {
-            // Before the first build the directory does not exist, but its nearest existing
-            // ancestor is on the same disk.
-            let existing_dir = directory.ancestors().find(|folder| folder.is_dir())?;
-            let free = fs4::available_space(existing_dir).ok()?;
-            Some((directory, free))
-        });
-        let terminal = std::io::stdout().is_terminal().then(|| Terminal {
-            columns: console::Term::stdout().size_checked().map(|(_, columns)| columns),
-            colors: anstream::AutoStream::choice(&std::io::stdout())
-                != anstream::ColorChoice::Never,
-        });
+        let disk = root.and_then(build_disk);
         let starter = root.and_then(|root| StarterTree::read(root).ok());
         Facts {
             os: Some(std::env::consts::OS),
@@ -134,20 +121,53 @@ impl Facts {
                 std::env::var(name).ok()
             }),
             git: version("git".as_ref()),
-            python: scenario::external::command()
-                .filter(|command| command.ends_with("serve.py"))
-                .and_then(|command| command.split_whitespace().next())
-                .map(|program| version(program.as_ref())),
+            python: python_program().map(|program| version(program.as_ref())),
             location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             not_graded: starter.as_ref().map(StarterTree::warnings).unwrap_or_default(),
-            terminal,
+            terminal: terminal(),
             guarantee: match &workspace {
                 Ok(workspace) => guarantee(workspace, build),
                 Err(_) => Guarantee::NotBuilt,
             },
         }
     }
+}
+
+/// Returns the workspace's build directory, and the number of free bytes on its disk.
+fn build_disk(root: &Path) -> Option<(PathBuf, u64)> {
+    let directory = targets::directory(root);
+    // Before the first build the directory does not exist, but its nearest existing ancestor is on
+    // the same disk.
+    let existing_dir = directory.ancestors().find(|folder| folder.is_dir())?;
+    let free = fs4::available_space(existing_dir).ok()?;
+    Some((directory, free))
+}
+
+/// Describes standard output, if it is a terminal.
+fn terminal() -> Option<Terminal> {
+    let stdout = std::io::stdout();
+    if !stdout.is_terminal() {
+        return None;
+    }
+    Some(Terminal {
+        columns: terminal_size_of(&stdout).map(|(Width(columns), _)| columns),
+        colors: anstream::AutoStream::choice(&stdout) != anstream::ColorChoice::Never,
+    })
+}
+
+/// Returns the Python interpreter, if the starter runs lab 2 with one.
+fn python_program() -> Option<&'static str> {
+    let command = scenario::external::command()?;
+    if !command.ends_with("serve.py") {
+        return None;
+    }
+    command.split_whitespace().next()
+}
+
+/// Returns the version of the program that `variable` names, or else of the program `name`.
+fn tool_version(variable: &str, name: &str) -> Option<Result<String, CliError>> {
+    version(&std::env::var_os(variable).unwrap_or_else(|| name.into()))
 }
 
 /// Returns the first line of the program's `--version` output, or `None` if it is not installed.
