@@ -41,10 +41,15 @@ pub fn add(root: &Path, file: &Path) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     let mut files = Files::new();
     for (path, text) in texts {
+        // Accept only a module's own file, and the files directly in its folder, which are tests.
         let rest = MODULES.iter().find_map(|module| path.strip_prefix(module)).unwrap_or_default();
         let name = rest.strip_prefix('/').filter(|name| !name.contains(['/', '\\', ':']));
         ensure!(rest == ".rs" || name.is_some(), "{}: {path} is not a secret test", context());
-        names.extend(name.and_then(|name| name.split('.').next()).map(str::to_owned));
+        if let Some(file_name) = name {
+            let (test, _) = file_name.split_once('.').unwrap_or((file_name, ""));
+            names.push(test.to_owned());
+        }
+
         record.files.insert(path.clone(), kit_record::hash(text.as_bytes()));
         files.insert(path, text.into_bytes());
     }

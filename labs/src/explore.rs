@@ -41,6 +41,7 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         arguments.bounds.iter().map(String::as_str).collect()
     };
 
+    // A violation in any exploration takes precedence over an incomplete one.
     let mut code = 0;
     for bounds in selected {
         let (exploration, elapsed) = explore(&program, bounds, arguments)?;

@@ -16,6 +16,7 @@ pub(crate) fn find(root: &Path) -> Vec<Part> {
         return Vec::new();
     }
 
+    // Take the standalone parts outside the course, except the labs that the student has started.
     let mut parts = list.parts;
     parts.retain(|part| part.standalone && !syllabus.parts.contains(&part.lab));
     let started: Vec<Part> = parts.iter().filter(|part| is_started(root, part)).cloned().collect();

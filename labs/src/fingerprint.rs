@@ -46,6 +46,8 @@ const KIT_DIRS: [&str; 9] = [
 pub fn code(files: &Files) -> anyhow::Result<String> {
     let workspace =
         Manifest::parse(files, "")?.with_context(|| format!("the workspace has no {MANIFEST}"))?;
+
+    // Find the crates with scenarios, and those that they depend on.
     let tested = files
         .keys()
         .filter_map(|path| TEST_PROGRAMS.iter().find_map(|suffix| path.strip_suffix(suffix)));
@@ -53,6 +55,7 @@ pub fn code(files: &Files) -> anyhow::Result<String> {
     let used_crates =
         crates::with_dependencies(&workspace, tested, |folder| Manifest::parse(files, folder))?;
 
+    // Hash their files, apart from documentation, and the files that those include.
     let mut inputs: BTreeSet<String> = BUILD_SETTINGS.map(str::to_owned).into();
     for (path, bytes) in files.iter().filter(|(path, _)| !path.ends_with(".md")) {
         let owner =
@@ -171,7 +174,6 @@ fn write_tokens(stream: TokenStream, out: &mut String) {
 /// Returns the tokens after a doc comment, if one starts here. The compiler represents it as
 /// `#[doc = "…"]` or `#![doc = "…"]`.
 fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [TokenTree]> {
-    let is_punct = |tree: &TokenTree, character: char| matches!(tree, TokenTree::Punct(punct) if punct.as_char() == character);
     if !is_punct(tree, '#') {
         return None;
     }
@@ -183,7 +185,11 @@ fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a 
     let mut contents = group.stream().into_iter();
     let is_doc = matches!(contents.next(), Some(TokenTree::Ident(name)) if name == "doc");
     let has_value = contents.next().is_some_and(|tree| is_punct(&tree, '='));
-    (is_doc && has_value && group.delimiter() == Delimiter::Bracket).then_some(after)
+    if is_doc && has_value && group.delimiter() == Delimiter::Bracket { Some(after) } else { None }
+}
+
+fn is_punct(tree: &TokenTree, character: char) -> bool {
+    matches!(tree, TokenTree::Punct(punct) if punct.as_char() == character)
 }
 
 /// Returns the text without comment lines and blank lines.

@@ -17,25 +17,32 @@ pub(crate) fn paragraph(text: &str, first_prefix: &str, indent: &str) -> String 
 }
 
 fn wrap(text: &str, options: Options<'_>) -> String {
-    let mut is_quoted = false;
     let words: Vec<&str> = text.split([' ', '\n']).filter(|word| !word.is_empty()).collect();
-    let words = words.join(" ");
-    let unbreakable_text = words.chars().map(|character| {
-        is_quoted ^= character == '`';
-        if is_quoted && character == ' ' { NO_BREAK_SPACE } else { character }
-    });
+
+    // Make the spaces between backticks non-breaking while the text is wrapped.
+    let mut protected_text = String::new();
+    let mut is_quoted = false;
+    for character in words.join(" ").chars() {
+        if character == '`' {
+            is_quoted = !is_quoted;
+        }
+        protected_text.push(if is_quoted && character == ' ' { NO_BREAK_SPACE } else { character });
+    }
     let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(&unbreakable_text.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
+    textwrap::fill(&protected_text, options).replace(NO_BREAK_SPACE, " ")
 }
 
 /// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only
 /// once. The width leaves room for a comment prefix.
 pub(crate) fn row(out: &mut String, label: &str, text: &str) {
-    let first = |label: &str| format!("  {label:<width$}", width = ROW_INDENT - 2);
-    let last_label = out.lines().rev().find(|line| line.len() > 2 && !line.starts_with("   "));
-    let is_repeated = last_label.is_some_and(|line| line.starts_with(&first(label)));
-    let first = first(if is_repeated { "" } else { label });
+    let prefix = format!("  {label:<width$}", width = ROW_INDENT - 2);
     let indent = " ".repeat(ROW_INDENT);
-    let options = Options::new(WIDTH - 2).initial_indent(&first).subsequent_indent(&indent);
+
+    // Find the last line with a label. The others are blank or indented further.
+    let last_labeled = out.lines().rev().find(|line| line.len() > 2 && !line.starts_with("   "));
+    let is_repeated = last_labeled.is_some_and(|line| line.starts_with(&prefix));
+
+    let first_prefix = if is_repeated { &indent } else { &prefix };
+    let options = Options::new(WIDTH - 2).initial_indent(first_prefix).subsequent_indent(&indent);
     out.push_str(&format!("{}\n", wrap(text, options)));
 }

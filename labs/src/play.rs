@@ -23,7 +23,10 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
     let program = match shards::read_script(&script) {
         Some(_) => shards::build(&Workspace::current()?)?,
-        None => explore::build_explorer()?.0,
+        None => {
+            let (program, _presets) = explore::build_explorer()?;
+            program
+        }
     };
     let run = program.play(&script, trace.as_deref())?;
     if run.verdict != RunVerdict::Pass {

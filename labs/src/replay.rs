@@ -66,35 +66,45 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
         return;
     };
     let directory = workspace.results_directory();
-    let failures_in_part = || {
-        let mut last = ExplainedResult::load_all(&directory);
-        let in_part = suite.scenarios.iter().filter(|other| other.part == scenario.part);
-        let results = in_part.filter_map(|other| last.remove(&other.name));
-        Vec::from_iter(results.filter(|last| last.result.failed.is_some()))
-    };
-    let is_current =
-        |last: &ExplainedResult| last.result.built_ms == tested_ms(suite.binary.path());
+    let built_ms = tested_ms(suite.binary.path());
+    let has_passed = run.verdict == RunVerdict::Pass;
 
-    if run.verdict == RunVerdict::Pass && !failures_in_part().iter().all(is_current) {
+    // After a pass, suggest running the whole part if some of its failures are from an older build.
+    let earlier_failures = last_failures(&directory, suite, &scenario.part);
+    if has_passed && earlier_failures.iter().any(|last| last.result.built_ms != built_ms) {
         let part = &scenario.part;
         let option = scenario::external::option();
         eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}{option}");
     }
-    let has_passed = run.verdict == RunVerdict::Pass;
+
     results::record(
         &directory,
         &suite.binary,
         [&Row { scenario: scenario.clone(), runs: vec![run] }],
     );
 
-    let failures = failures_in_part();
-    let current = failures.iter().filter(|last| is_current(last));
+    // Summarize the failures of the current build, including this run if it has failed.
+    let failures = last_failures(&directory, suite, &scenario.part);
+    let current = failures.iter().filter(|last| last.result.built_ms == built_ms);
     let runs = current.filter_map(|last| last.run.as_ref()).collect();
     let summary = results::summary(&workspace.root, runs);
     if has_passed && !summary.is_empty() {
         eprintln!("\nThis run passed. These are the last results of {}:", scenario.part);
     }
     eprint!("{summary}");
+}
+
+/// Returns the saved results of the part's tests that failed in their last run.
+fn last_failures(directory: &Path, suite: &Suite, part: &str) -> Vec<ExplainedResult> {
+    let mut results = ExplainedResult::load_all(directory);
+    let mut failures = Vec::new();
+    for scenario in suite.scenarios.iter().filter(|scenario| scenario.part == part) {
+        let Some(last) = results.remove(&scenario.name) else { continue };
+        if last.result.failed.is_some() {
+            failures.push(last);
+        }
+    }
+    failures
 }
 
 /// Replays a shrunk run.

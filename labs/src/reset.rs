@@ -54,10 +54,14 @@ fn restored_files(tree: &StarterTree, part: &str) -> anyhow::Result<Files> {
         let Some(stubs) = version_with_stubs(tree, path, part)? else { continue };
         let is_shared =
             tree.list.parts.iter().any(|other| other.lab != part && other.files.contains(path));
-        let text = match tree.graded.get(path).filter(|_| is_shared) {
-            Some(current) => replace_functions(&String::from_utf8_lossy(current), &stubs, part)
-                .with_context(|| format!("cannot restore the stubs in {path}"))?,
-            None => stubs,
+
+        // In a file that other parts share, replace only this part's functions.
+        let text = match tree.graded.get(path) {
+            Some(current) if is_shared => {
+                replace_functions(&String::from_utf8_lossy(current), &stubs, part)
+                    .with_context(|| format!("cannot restore the stubs in {path}"))?
+            }
+            _ => stubs,
         };
         restored.insert(path.clone(), text.into_bytes());
     }
@@ -121,19 +125,24 @@ fn lines_of(text: &str, part: &str, function: &str) -> Option<Range<usize>> {
     if lines[0].trim_start().starts_with("def ") {
         return Some(start..start + python_length(&lines, indent));
     }
+
+    // A Rust function ends on its first line, or with a brace at its own indentation.
     let closing = format!("{indent}}}");
     let last =
         if lines[0].ends_with('}') { 0 } else { lines.iter().position(|line| *line == closing)? };
 
     // If the closing brace is missing or misplaced, that line belongs to another function.
-    let is_outside = |line: &&str| match line.strip_prefix(indent) {
-        Some(rest) => {
-            rest.starts_with("//") || rest.contains("fn ") && !rest.starts_with([' ', '\t'])
-        }
-        None => !line.is_empty(),
-    };
-    let is_single_function = !lines[..last].iter().skip(1).any(is_outside);
-    is_single_function.then_some(start..start + last + 1)
+    if lines[..last].iter().skip(1).any(|line| is_outside_body(line, indent)) {
+        return None;
+    }
+    Some(start..start + last + 1)
+}
+
+/// Returns whether a line cannot be in the body of a function with this indentation: it is indented
+/// less, or is a comment or another function at the same level.
+fn is_outside_body(line: &str, indent: &str) -> bool {
+    let Some(rest) = line.strip_prefix(indent) else { return !line.is_empty() };
+    rest.starts_with("//") || (rest.contains("fn ") && !rest.starts_with([' ', '\t']))
 }
 
 /// Returns the number of lines of the Python function that starts `lines`.

@@ -24,13 +24,18 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     check_labs(&workspace, &arguments.labs)?;
     let mut suites = suites(&workspace, &arguments.labs)?;
+
+    // With `--apart`, start the programs that host the servers. They run until `cores` is dropped.
     let mut cores = Vec::new();
-    for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs))
-    {
-        let (binary, suite_cores) = suite.binary.isolated()?;
-        suite.binary = binary;
-        cores.push(suite_cores);
+    if arguments.apart {
+        for suite in suites.iter_mut().filter(|suite| suite.has_any(&arguments.labs)) {
+            let (binary, suite_cores) = suite.binary.isolated()?;
+            suite.binary = binary;
+            cores.push(suite_cores);
+        }
     }
+
+    // Run the tests. JSON lines are printed as they arrive.
     let selected = select(&suites, &arguments.labs)?;
     let request = Request {
         names: Vec::new(),
@@ -48,6 +53,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         }
     })?;
     save_results(&selected, &rows);
+
+    // Print the summary.
     let passed = rows.iter().all(|row| row.failures().next().is_none());
     if json {
         let runs = rows.iter().map(|row| row.runs.len() as u64).sum();
@@ -58,13 +65,14 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
             print!("\n{note}");
         }
         print!("{}", results::summary(&workspace.root, results::failures(&workspace.root, &rows)));
-        // A user who selects individual labs has already seen a failure report.
+        // Show a planted violation after a full run only. A user who selects individual labs has
+        // already seen a failure report.
         let runs_everything = arguments.labs.is_empty() && arguments.seed.is_none();
         if passed && runs_everything && !arguments.no_plant {
             show_planted(&selected)?;
         }
     }
-    Ok(ExitCode::from(u8::from(!passed)))
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Runs these labs with the default seeds, and saves the results without printing them.
@@ -96,21 +104,29 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
 pub fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), CliError> {
     // Without the list of parts, no name can be rejected.
     let Ok(list) = StudentFiles::load(&workspace.root) else { return Ok(()) };
-    let is_project =
-        |package: &String| workspace.root.join(scenario::PROJECTS_DIR).join(package).is_dir();
-    let is_known = |name: &&String| {
-        let lab = name.split('_').next().unwrap_or(name);
-        list.parts.iter().any(|part| part.lab.starts_with(lab))
-            || workspace.is_store_test(name)
-            || scenario::packages_with_part(&workspace.root, name).iter().any(is_project)
+    let Some(unknown) = names.iter().find(|name| !may_exist(workspace, &list, name)) else {
+        return Ok(());
     };
-    let Some(unknown) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };
-    let hints =
-        |lab: &String| hint_files::read_part_hints(&workspace.root, lab).unwrap_or_default().tests;
-    let labs = list.parts.iter().map(|part| &part.lab);
-    let tests = labs.clone().flat_map(hints).map(|hints| hints.name);
-    let known_names: Vec<String> = tests.chain(labs.cloned()).collect();
+
+    // Suggest a test or a part. Before the build, only the hints have the tests' names.
+    let mut known_names = Vec::new();
+    for part in &list.parts {
+        let hints = hint_files::read_part_hints(&workspace.root, &part.lab).unwrap_or_default();
+        known_names.extend(hints.tests.into_iter().map(|test| test.name));
+    }
+    known_names.extend(list.parts.iter().map(|part| part.lab.clone()));
     Err(CliError::usage(suggest::unknown_prefix(unknown, &known_names)))
+}
+
+/// Returns whether a name starts like the tests of a part, of the store, or of a project.
+fn may_exist(workspace: &Workspace, list: &StudentFiles, name: &str) -> bool {
+    let lab = name.split('_').next().unwrap_or(name);
+    if list.parts.iter().any(|part| part.lab.starts_with(lab)) || workspace.is_store_test(name) {
+        return true;
+    }
+    let projects = workspace.root.join(scenario::PROJECTS_DIR);
+    let packages = scenario::packages_with_part(&workspace.root, name);
+    packages.iter().any(|package| projects.join(package).is_dir())
 }
 
 /// A test program and its scenarios.
@@ -207,20 +223,20 @@ pub(crate) fn find_scenario<'a>(
     query: &str,
 ) -> Result<(&'a Suite, &'a str), CliError> {
     let query = scenario::current_name(query);
-    let candidates = || {
-        suites.iter().flat_map(|suite| {
-            suite.scenarios.iter().map(move |scenario| (suite, scenario.name.as_str()))
-        })
-    };
-    if let Some(exact_match) = candidates().find(|(_, name)| *name == query) {
-        return Ok(exact_match);
+    let mut candidates = Vec::new();
+    for suite in suites {
+        candidates.extend(suite.scenarios.iter().map(|scenario| (suite, scenario.name.as_str())));
     }
+    if let Some(exact_match) = candidates.iter().find(|(_, name)| *name == query) {
+        return Ok(*exact_match);
+    }
+
     let matches: Vec<(&Suite, &str)> =
-        candidates().filter(|(_, name)| name.starts_with(query)).collect();
+        candidates.iter().copied().filter(|(_, name)| name.starts_with(query)).collect();
     match &matches[..] {
         [scenario] => Ok(*scenario),
         [] => {
-            let names: Vec<String> = candidates().map(|(_, name)| name.to_owned()).collect();
+            let names: Vec<String> = candidates.iter().map(|&(_, name)| name.to_owned()).collect();
             Err(CliError::usage(suggest::unknown_prefix(query, &names)))
         }
         [(_, first), (_, second), rest @ ..] => {
@@ -250,10 +266,11 @@ fn run(
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs  {msg}");
     let bar =
         ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+
     let mut rows = Vec::new();
     for Selection { suite, scenarios } in selected {
         let names = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
-        let first = rows.len();
+        let suite_start = rows.len();
         rows.extend(
             scenarios.iter().map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() }),
         );
@@ -262,7 +279,7 @@ fn run(
             bar.set_message(line.scenario.clone());
             bar.suspend(|| on_result(&line));
             if let Some(row) =
-                rows[first..].iter_mut().find(|row| row.scenario.name == line.scenario)
+                rows[suite_start..].iter_mut().find(|row| row.scenario.name == line.scenario)
             {
                 row.runs.push(line);
             }
@@ -298,7 +315,7 @@ pub fn render_results(root: &Path, rows: &[Row]) -> String {
         }
     }
 
-    // One bug often fails many tests, and each report takes a screen.
+    // Print only the first full report. One bug often fails many tests, and each takes a screen.
     if let Some(((first, report), others)) = reported.split_first() {
         out.push_str(&format!("\n{report}\n{}", describe_other_seeds(rows, first)));
         if !others.is_empty() {

@@ -95,6 +95,7 @@ impl ModifiedPackages {
     pub fn distinct_for(self, copy: &Path) -> ModifiedPackages {
         let location = std::path::absolute(copy).unwrap_or_default();
         let hash = xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes());
+        // Add 30 bits of the hash to Cargo's default number of units for incremental builds.
         self.with_setting(&format!("codegen-units={}", 256 + (hash >> 34)))
     }
 
@@ -116,6 +117,7 @@ impl ModifiedPackages {
 
     /// Returns the same settings as lines for the top of a Cargo configuration file.
     pub fn to_config(&self) -> String {
+        // Every second argument is a setting; the others are `--config`.
         self.arguments.iter().skip(1).step_by(2).map(|setting| format!("{setting}\n")).collect()
     }
 

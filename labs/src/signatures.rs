@@ -34,15 +34,18 @@ pub fn interface(text: &str) -> anyhow::Result<Interface> {
 /// Returns a message for each item in `required` that `actual` lacks or declares with different
 /// types.
 pub fn missing(required: &Interface, actual: &Interface) -> Vec<String> {
-    let describe_mismatch = |(name, signature): (&String, &Signature)| match actual.get(name) {
-        Some(other) if other.types == signature.types => None,
-        Some(other) => Some(format!(
-            "`{name}` must be declared as `{}`, but is `{}`",
-            signature.text, other.text
-        )),
-        None => Some(format!("`{name}` is missing: `{}`", signature.text)),
-    };
-    required.iter().filter_map(describe_mismatch).collect()
+    let mut messages = Vec::new();
+    for (name, signature) in required {
+        match actual.get(name) {
+            Some(other) if other.types == signature.types => {}
+            Some(other) => messages.push(format!(
+                "`{name}` must be declared as `{}`, but is `{}`",
+                signature.text, other.text
+            )),
+            None => messages.push(format!("`{name}` is missing: `{}`", signature.text)),
+        }
+    }
+    messages
 }
 
 /// Adds the items among these tokens. `owner` is the prefix of function and field names, for
@@ -50,6 +53,9 @@ pub fn missing(required: &Interface, actual: &Interface) -> Vec<String> {
 fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Interface) {
     let mut item = Vec::new();
     let mut angle_depth = 0;
+
+    // Collect tokens until a body, a semicolon or a comma ends the item. An extra semicolon ends
+    // the last one.
     for token in tokens.into_iter().chain([TokenTree::Punct(Punct::new(';', Spacing::Alone))]) {
         let character = if let TokenTree::Punct(punct) = &token { punct.as_char() } else { ' ' };
         match &token {
@@ -64,8 +70,11 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Inter
                 angle_depth = 0;
             }
             _ => {
-                angle_depth += i32::from(character == '<')
-                    - i32::from(character == '>' && !ends_with_arrow(&item));
+                if character == '<' {
+                    angle_depth += 1;
+                } else if character == '>' && !ends_with_arrow(&item) {
+                    angle_depth -= 1;
+                }
                 item.push(token);
             }
         }
@@ -80,39 +89,50 @@ fn add_item(
     owner: &str,
     interface: &mut Interface,
 ) {
-    // Attributes and documentation come first: `#` followed by brackets.
+    // Skip the attributes and the documentation. Each is two tokens: `#` and the brackets.
     let attribute_count = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
     let head = &head[2 * attribute_count..];
     let words: Vec<String> = head.iter().map(ToString::to_string).collect();
-    let index_after =
-        |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
     let (Some(first), Some(last)) = (head.first(), head.last()) else { return };
     let text = one_line(&file[first.span().byte_range().start..last.span().byte_range().end]);
-    let name = match (words[0].as_str(), index_after("fn"), index_after("struct")) {
-        ("impl", ..) if index_after("for").is_some() => text.clone(),
-        ("impl", ..) => {
-            let items = body.map(Group::stream).unwrap_or_default();
-            return add_items(file, items, &format!("{}::", words[words.len() - 1]), interface);
+    let members = body.map(Group::stream).unwrap_or_default();
+    let fn_keyword = position_of(&words, "fn");
+
+    let name = if words[0] == "impl" {
+        // An inherent impl contributes only its functions. A trait impl is an item itself.
+        if position_of(&words, "for").is_none() {
+            add_items(file, members, &format!("{}::", words[words.len() - 1]), interface);
+            return;
         }
-        ("pub", Some(name), _) => format!("{owner}{}", words[name]),
+        text.clone()
+    } else if words[0] != "pub" {
+        return;
+    } else if let Some(keyword) = fn_keyword {
+        format!("{owner}{}", words[keyword + 1])
+    } else if let Some(keyword) = position_of(&words, "struct") {
         // Students' own state is optional.
-        ("pub", None, Some(name)) if words[name] == "OwnState" => return,
-        ("pub", None, Some(name)) => {
-            let fields = body.map(Group::stream).unwrap_or_default();
-            add_items(file, fields, &format!("{}.", words[name]), interface);
-            words[name].clone()
+        let name = &words[keyword + 1];
+        if name == "OwnState" {
+            return;
         }
-        ("pub", None, None) => {
-            let Some(colon) = index_after(":") else { return };
-            format!("{owner}{}", words[colon - 2])
-        }
-        _ => return,
+        add_items(file, members, &format!("{name}."), interface);
+        name.clone()
+    } else if let Some(colon) = position_of(&words, ":") {
+        // A field or a constant has its name before the colon.
+        format!("{owner}{}", words[colon - 1])
+    } else {
+        return;
     };
+
     let types = head.iter().map(|token| match token {
-        TokenTree::Group(arguments) if index_after("fn").is_some() => types_of(arguments),
+        TokenTree::Group(arguments) if fn_keyword.is_some() => types_of(arguments),
         token => token.to_string(),
     });
     interface.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });
+}
+
+fn position_of(words: &[String], word: &str) -> Option<usize> {
+    words.iter().position(|other| other == word)
 }
 
 /// Returns a function's argument types, without names or a trailing comma.
@@ -120,7 +140,10 @@ fn types_of(arguments: &Group) -> String {
     let mut types = Vec::new();
     let mut argument = Vec::new();
     for token in arguments.stream() {
-        let is_colon = matches!(&token, TokenTree::Punct(punct) if punct.as_char() == ':' && punct.spacing() == Spacing::Alone);
+        let is_colon = match &token {
+            TokenTree::Punct(punct) => punct.as_char() == ':' && punct.spacing() == Spacing::Alone,
+            _ => false,
+        };
         match token.to_string().as_str() {
             // The name ends at the first single colon. Paths contain double colons.
             ":" if is_colon && !argument.iter().any(|word| word == ":") => argument.clear(),

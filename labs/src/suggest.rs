@@ -1,5 +1,13 @@
 //! Error messages for unknown names, with suggestions.
 
+const MAX_SUGGESTIONS: usize = 3;
+/// The lowest score of a suggestion. Similarity ranges from 0 to 1.
+const MIN_SCORE: f64 = 0.7;
+/// How far a suggestion's score may be below that of the best match.
+const MAX_SCORE_GAP: f64 = 0.08;
+/// A suggestion may have one typo for this many characters of the query.
+const CHARACTERS_PER_TYPO: usize = 4;
+
 /// Returns the message for a prefix that matches no test.
 pub fn unknown_prefix(query: &str, names: &[String]) -> String {
     with_suggestions(format!("no test starts with `{query}`"), query, names)
@@ -53,28 +61,33 @@ pub fn nearest(query: &str, names: &[String]) -> Vec<String> {
     if query.is_empty() {
         return Vec::new();
     }
-    let length = query.chars().count();
-    let score = |name: &String| {
-        // A substring match, for example `deaf` or `05`, outweighs any number of matching
-        // characters.
-        let substring_bonus = if length > 1 && name.contains(&query) { 1.0 } else { 0.0 };
-        // Users usually type a prefix, so also compare against the name's prefix of the same
-        // length.
-        let prefix: String = name.chars().take(length).collect();
-        let similarity = strsim::jaro_winkler(&query, name)
-            .max(strsim::normalized_damerau_levenshtein(&query, &prefix));
-        // All names start similarly, so similarity alone is not enough: at most one character in
-        // four may be wrong.
-        let typos = strsim::damerau_levenshtein(&query, &prefix)
-            .min(strsim::damerau_levenshtein(&query, name));
-        (substring_bonus > 0.0 || typos * 4 <= length).then_some(substring_bonus + similarity)
-    };
     let mut scored_names: Vec<(f64, &String)> =
-        names.iter().filter_map(|name| Some((score(name)?, name))).collect();
+        names.iter().filter_map(|name| Some((score(&query, name)?, name))).collect();
     scored_names
         .sort_by(|(left, name), (right, other)| right.total_cmp(left).then(name.cmp(other)));
-    // Names that are much less similar than the best match are omitted.
-    let threshold = scored_names.first().map_or(1.0, |(best, _)| (best - 0.08).max(0.7));
+
+    // Omit the names that are much less similar than the best match.
+    let Some(&(best_score, _)) = scored_names.first() else { return Vec::new() };
+    let threshold = (best_score - MAX_SCORE_GAP).max(MIN_SCORE);
     scored_names.retain(|(score, _)| *score >= threshold);
-    scored_names.into_iter().take(3).map(|(_, name)| name.clone()).collect()
+    scored_names.into_iter().take(MAX_SUGGESTIONS).map(|(_, name)| name.clone()).collect()
+}
+
+/// Returns how well a name matches the query, or `None` if it has too many differences.
+fn score(query: &str, name: &str) -> Option<f64> {
+    // Users usually type a prefix, so also compare against the name's prefix of the same length.
+    let length = query.chars().count();
+    let prefix: String = name.chars().take(length).collect();
+    let similarity = strsim::jaro_winkler(query, name)
+        .max(strsim::normalized_damerau_levenshtein(query, &prefix));
+
+    // A substring match, for example `deaf` or `05`, outweighs any number of matching characters.
+    if length > 1 && name.contains(query) {
+        return Some(1.0 + similarity);
+    }
+
+    // Limit the typos too. All names start alike, so similarity alone is not enough.
+    let typos =
+        strsim::damerau_levenshtein(query, &prefix).min(strsim::damerau_levenshtein(query, name));
+    if typos * CHARACTERS_PER_TYPO <= length { Some(similarity) } else { None }
 }

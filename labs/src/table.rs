@@ -72,29 +72,42 @@ pub fn render(rows: &[Row]) -> String {
     raftlab_table::render(&columns, &lines) + LEGEND
 }
 
+/// A rule's ID, split so that `E2` sorts before `E10`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RuleId<'a> {
+    letters: &'a str,
+    /// `None` if the rest is not a number, as in the names of most projects' rules.
+    number: Option<u32>,
+    text: &'a str,
+}
+
+impl<'a> RuleId<'a> {
+    fn parse(text: &'a str) -> RuleId<'a> {
+        let digits_start = text.find(|character: char| character.is_ascii_digit());
+        let (letters, digits) = text.split_at(digits_start.unwrap_or(text.len()));
+        RuleId { letters, number: digits.parse().ok(), text }
+    }
+
+    fn is_followed_by(&self, next: &RuleId<'_>) -> bool {
+        self.letters == next.letters
+            && self.number.is_some_and(|number| next.number == Some(number + 1))
+    }
+}
+
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.
 pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
-    let split = |id: &'a str| {
-        let digits_start =
-            id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
-        (&id[..digits_start], id[digits_start..].parse::<u32>().ok(), id)
-    };
-    let sorted: BTreeSet<(&str, Option<u32>, &str)> = ids.map(split).collect();
-    let mut groups: Vec<Vec<(&str, Option<u32>, &str)>> = Vec::new();
-    for id in sorted {
-        let is_consecutive = |last: &(&str, Option<u32>, &str)| {
-            last.0 == id.0 && last.1.is_some() && id.1 == last.1.map(|number| number + 1)
-        };
-        match groups.last_mut() {
-            Some(group) if group.last().is_some_and(is_consecutive) => group.push(id),
-            _ => groups.push(vec![id]),
+    let distinct_ids: BTreeSet<RuleId<'_>> = ids.map(RuleId::parse).collect();
+    let sorted_ids = Vec::from_iter(distinct_ids);
+
+    // Write three or more consecutive IDs as a range.
+    let mut words = Vec::new();
+    for group in sorted_ids.chunk_by(|id, next| id.is_followed_by(next)) {
+        match group {
+            [first, _, .., last] => words.push(format!("{}–{}", first.text, last.text)),
+            _ => words.extend(group.iter().map(|id| id.text.to_owned())),
         }
     }
-    let format_group = |group: &Vec<(&str, Option<u32>, &str)>| match &group[..] {
-        [first, _, .., last] => format!("{}–{}", first.2, last.2),
-        short_range => short_range.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
-    };
-    groups.iter().map(format_group).collect::<Vec<_>>().join(" ")
+    words.join(" ")
 }
 
 /// Abbreviates a sorted list of seeds: 1, 2, 3, 7 become `1–3, 7`.

@@ -53,30 +53,22 @@ impl Recording {
             let (_, record) = next?;
             records.push(record);
         }
-        let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
-        let end = records.pop_if(|record| is_end(record));
+        // The record that ends the run belongs to no line.
+        let last_record = records.pop_if(|record| matches!(record.event, Event::RunEnd { .. }));
         let mut lines = group_by_line(records, story)?;
-        let ignored_ids = ignored_rule.unwrap_or_default().split_whitespace();
-        let mut judge = ignored_ids.fold(Judge::new(&header), Judge::without);
-        let mut broken_rule = None;
-        'all: for (line_index, line) in lines.iter_mut().enumerate() {
-            for index in 0..line.len() {
-                if let Some(violation) = judge.observe(&line[index]) {
-                    // Records after the violation are not shown.
-                    line.truncate(index + 1);
-                    broken_rule = Some(BrokenRule { line: line_index, violation });
-                    break 'all;
-                }
-            }
+
+        let mut judge = Judge::new(&header);
+        for id in ignored_rule.unwrap_or_default().split_whitespace() {
+            judge = judge.without(id);
         }
-        match (&broken_rule, end) {
-            (Some(broken_rule), _) => lines.truncate(broken_rule.line + 1),
-            (None, Some(end)) => {
-                if let Some(violation) = judge.observe(&end) {
-                    broken_rule = Some(BrokenRule { line: lines.len() - 1, violation });
-                }
-            }
-            (None, None) => {}
+
+        // Judge the lines, and then the end. A violation at the end counts for the last line.
+        let mut broken_rule = cut_at_violation(&mut judge, &mut lines);
+        if broken_rule.is_none()
+            && let Some(record) = last_record
+        {
+            let line = lines.len() - 1;
+            broken_rule = judge.observe(&record).map(|violation| BrokenRule { line, violation });
         }
         let end = if broken_rule.is_some() { End::Stopped } else { judge.end() };
         Ok(Recording { header, lines, broken_rule, verdicts: judge.finish(end) })
@@ -88,6 +80,19 @@ impl Recording {
     }
 }
 
+/// Shows the records to the judge until one breaks a rule, and removes all records after that one.
+fn cut_at_violation(judge: &mut Judge, lines: &mut Vec<Vec<Record>>) -> Option<BrokenRule> {
+    for line in 0..lines.len() {
+        for index in 0..lines[line].len() {
+            let Some(violation) = judge.observe(&lines[line][index]) else { continue };
+            lines[line].truncate(index + 1);
+            lines.truncate(line + 1);
+            return Some(BrokenRule { line, violation });
+        }
+    }
+    None
+}
+
 /// Assigns records to script lines by timestamp.
 fn group_by_line(records: Vec<Record>, story: &Story) -> anyhow::Result<Vec<Vec<Record>>> {
     let mut rest: VecDeque<Record> = records.into();
@@ -96,9 +101,11 @@ fn group_by_line(records: Vec<Record>, story: &Story) -> anyhow::Result<Vec<Vec<
     for line in story.lines() {
         now += LINE_INTERVAL_NS;
         // A sync takes as long as the disk needs, and nothing else happens in the meantime.
-        let next = rest.front().filter(|record| matches!(record.event, Event::Durable { .. }));
-        if let Some(synced) = next.filter(|_| line.verb() == "sync") {
-            now = now.max(synced.t_ns);
+        if line.verb() == "sync"
+            && let Some(next) = rest.front()
+            && matches!(next.event, Event::Durable { .. })
+        {
+            now = now.max(next.t_ns);
         }
         lines.push(take_until(&mut rest, now));
     }

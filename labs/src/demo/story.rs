@@ -96,19 +96,23 @@ impl Story {
 fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
     let mut lines = block.iter().filter_map(|line| line.strip_prefix('#')).map(str::trim);
     let title = lines.next().context("the script has no title")?.to_owned();
+
     let mut fields: BTreeMap<&str, String> = BTreeMap::new();
     let mut last_key = None;
     for line in lines {
-        match (line.split_once(": ").filter(|(key, _)| HEADER_KEYS.contains(key)), last_key) {
-            (Some((key, value)), _) => {
-                fields.insert(key, value.to_owned());
-                last_key = Some(key);
-            }
+        if let Some((key, value)) = line.split_once(": ")
+            && HEADER_KEYS.contains(&key)
+        {
+            fields.insert(key, value.to_owned());
+            last_key = Some(key);
+        } else if let Some(key) = last_key {
             // A value may continue on the next line.
-            (None, Some(key)) => fields.entry(key).or_default().push_str(&format!(" {line}")),
-            (None, None) => bail!("unknown key in the script header: `{line}`"),
+            fields.entry(key).or_default().push_str(&format!(" {line}"));
+        } else {
+            bail!("unknown key in the script header: `{line}`");
         }
     }
+
     let mode = fields.remove("mode");
     let ignored_rule = fields.remove("without");
     let mut take_field =
@@ -117,10 +121,10 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
         title,
         rule: take_field("rule")?,
         bug: take_field("wrong")?,
-        bug_source: mode.map_or_else(
-            || take_field("mutant").map(BugSource::Mutant),
-            |mode| Ok(BugSource::Mode(mode)),
-        )?,
+        bug_source: match mode {
+            Some(mode) => BugSource::Mode(mode),
+            None => BugSource::Mutant(take_field("mutant")?),
+        },
         ignored_rule,
         consequences: take_field("harm")?,
         paper_section: take_field("paper")?,
@@ -132,11 +136,14 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
 fn parse_scene(block: &[&str]) -> Scene {
     let mut scene = Scene::default();
     for line in block {
+        // The text after `#` continues the narration.
         let (code, comment) = line.split_once('#').unwrap_or((line, ""));
         if !scene.narration.is_empty() && !comment.is_empty() {
             scene.narration.push(' ');
         }
         scene.narration.push_str(comment.trim());
+
+        // The rest is a step, with an optional reason after `--`.
         let (text, reason) = code.split_once("--").unwrap_or((code, ""));
         let reason = reason.trim();
         let line = Line {

@@ -14,8 +14,14 @@ struct ServerView {
     snapshot_index: Index,
     /// The terms of the entries after the snapshot.
     log: Vec<Term>,
-    /// The durable term and vote.
-    disk: (Term, Option<Server>),
+    disk: DurableVote,
+}
+
+/// The term and vote on a server's disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct DurableVote {
+    term: Term,
+    vote: Option<Server>,
 }
 
 impl ServerView {
@@ -65,7 +71,7 @@ impl ClusterView {
                 };
             }
             Event::Restored { term, voted_for, snap_index, entries, .. } => {
-                view.disk = (*term, *voted_for);
+                view.disk = DurableVote { term: *term, vote: *voted_for };
                 view.snapshot_index = *snap_index;
                 view.log = terms_of(entries);
             }
@@ -82,7 +88,9 @@ impl ClusterView {
                 view.log.drain(..compacted_count);
                 view.snapshot_index = *upto;
             }
-            Event::Durable { term, voted_for, .. } => view.disk = (*term, *voted_for),
+            Event::Durable { term, voted_for, .. } => {
+                view.disk = DurableVote { term: *term, vote: *voted_for }
+            }
             _ => {}
         }
     }
@@ -95,7 +103,7 @@ impl ClusterView {
             let mut line =
                 format!("{:<4}{}", server.to_string(), self.describe(server, view, show_logs));
             if self.has_disk(server) {
-                let (term, vote) = view.disk;
+                let DurableVote { term, vote } = view.disk;
                 line = format!("{line:<58}  disk t{term} vote {}", name(vote));
             }
             lines.push(line.trim_end().to_owned());
@@ -111,7 +119,7 @@ impl ClusterView {
         if !self.has_disk(server) {
             return description;
         }
-        let (term, vote) = view.disk;
+        let DurableVote { term, vote } = view.disk;
         format!("{description}, and its disk holds t{term} vote {}", name(vote))
     }
 

@@ -31,7 +31,11 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
     // Cargo's home may be one of the folders above `root`.
     let folders = root.ancestors().map(|folder| folder.join(".cargo")).chain(home);
     let mut seen = std::collections::BTreeSet::new();
-    for folder in folders.filter(|folder| seen.insert(folder.clone())) {
+    for folder in folders {
+        let is_new = seen.insert(folder.clone());
+        if !is_new {
+            continue;
+        }
         // If both exist, cargo reads the one without an extension.
         let files = ["config", "config.toml"].map(|name| folder.join(name));
         let Some(file) = files.into_iter().find(|file| file.is_file()) else { continue };
@@ -59,21 +63,25 @@ fn read_variable(name: &str, environment: impl Fn(&str) -> Option<String>) -> Op
 /// cannot be parsed: cargo reports it.
 fn settings_in(text: &str) -> Vec<(String, String)> {
     let Ok(file) = text.parse::<DocumentMut>() else { return Vec::new() };
+
+    // Look up each setting of `[build]`, and the flags of each `[target.…]`.
+    let mut items = Vec::new();
+    for key in ["rustflags", "target"] {
+        items.push((format!("build.{key}"), file.get("build").and_then(|build| build.get(key))));
+    }
+    if let Some(targets) = file.get("target").and_then(Item::as_table_like) {
+        for (name, target) in targets.iter() {
+            items.push((format!("target.{name}.rustflags"), target.get("rustflags")));
+        }
+    }
+
     let mut settings = Vec::new();
-    let mut add = |name: String, item: Option<&Item>| {
+    for (name, item) in items {
         if let Some(value) = item.and_then(words)
             && !value.is_empty()
         {
             settings.push((name, value));
         }
-    };
-    let build = file.get("build");
-    for key in ["rustflags", "target"] {
-        add(format!("build.{key}"), build.and_then(|build| build.get(key)));
-    }
-    let targets = file.get("target").and_then(Item::as_table_like);
-    for (name, target) in targets.into_iter().flat_map(|targets| targets.iter()) {
-        add(format!("target.{name}.rustflags"), target.get("rustflags"));
     }
     settings
 }
@@ -87,42 +95,45 @@ fn words(item: &Item) -> Option<String> {
     Some(list.join(" "))
 }
 
-/// For a harmful setting, returns whether it is fatal and what its effect is; `None` if the setting
-/// is harmless.
-pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> {
-    let words: Vec<&str> = setting.value.split_whitespace().collect();
-    // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
-    let has_flag = |flag: &str| words.iter().any(|word| word.trim_start_matches("-C") == flag);
-    let has_prefix =
-        |flag: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(flag));
-    let is_disabled = |name: &str| {
-        ["off", "no", "n", "false"].iter().any(|value| has_flag(&format!("{name}={value}")))
-    };
+/// What a setting does to the labs, as the end of a sentence about it.
+pub(super) enum Harm {
+    /// The labs do not work.
+    Fatal(&'static str),
+    /// The labs work, but not as well as they could.
+    Minor(&'static str),
+}
+
+/// Returns the harm that a setting does, if any.
+pub(super) fn harmful_effect(setting: &Setting) -> Option<Harm> {
     if setting.name.to_lowercase().ends_with("target") {
-        return Some((
-            false,
-            "so programs are built for that target and may not run on this machine",
-        ));
+        let effect = "so programs are built for that target and may not run on this machine";
+        return Some(Harm::Minor(effect));
     }
-    if has_flag("panic=abort") {
-        return Some((
-            true,
-            "so a panic in your code would abort all runs at once, without a report",
-        ));
+
+    // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
+    let words: Vec<&str> = setting.value.split_whitespace().collect();
+    let flags: Vec<&str> = words.iter().map(|word| word.trim_start_matches("-C")).collect();
+    if flags.contains(&"panic=abort") {
+        Some(Harm::Fatal("so a panic in your code would abort all runs at once, without a report"))
+    } else if flags.iter().any(|flag| disables_checks(flag)) {
+        Some(Harm::Minor("so overflows and failed debug assertions in your code go unnoticed"))
+    } else if flags.iter().any(|flag| flag.starts_with("opt-level=0")) {
+        Some(Harm::Minor("so simulations take about eight times as long"))
+    } else if denies_warnings(&words) {
+        Some(Harm::Minor("so any warning in your code makes the build fail"))
+    } else {
+        None
     }
-    if is_disabled("debug-assertions") || is_disabled("overflow-checks") {
-        return Some((false, "so overflows and failed debug assertions in your code go unnoticed"));
-    }
-    if has_prefix("opt-level=0") {
-        return Some((false, "so simulations take about eight times as long"));
-    }
-    let denies_warnings = words
-        .windows(2)
-        .any(|pair| matches!(pair, ["-D" | "--deny" | "-F" | "--forbid", "warnings"]));
-    if denies_warnings
+}
+
+fn disables_checks(flag: &str) -> bool {
+    matches!(
+        flag.split_once('='),
+        Some(("debug-assertions" | "overflow-checks", "off" | "no" | "n" | "false"))
+    )
+}
+
+fn denies_warnings(words: &[&str]) -> bool {
+    words.windows(2).any(|pair| matches!(pair, ["-D" | "--deny" | "-F" | "--forbid", "warnings"]))
         || words.iter().any(|word| ["-Dwarnings", "-Fwarnings", "--deny=warnings"].contains(word))
-    {
-        return Some((false, "so any warning in your code makes the build fail"));
-    }
-    None
 }

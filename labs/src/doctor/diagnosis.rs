@@ -2,7 +2,8 @@
 //!
 //! The lines depend only on the facts. An unknown fact never makes the check fail.
 
-use super::{Facts, Guarantee, Line, Location, build_settings};
+use super::build_settings::{self, Harm};
+use super::{Facts, Guarantee, Line, Location};
 use crate::error::CliError;
 use scenario::line::GuaranteeLine;
 
@@ -178,7 +179,7 @@ fn check_disk(facts: &Facts) -> Line {
 fn check_build_settings(facts: &Facts) -> Vec<Line> {
     let mut lines = Vec::new();
     for setting in &facts.settings {
-        let Some((is_fatal, effect)) = build_settings::harmful_effect(setting) else { continue };
+        let Some(harm) = build_settings::harmful_effect(setting) else { continue };
         let (location, remedy) = match &setting.file {
             Some(file) => (
                 format!("in {}", file.display()),
@@ -189,10 +190,11 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
                 format!("unset {} while you work on the labs.", setting.name),
             ),
         };
-        let message =
-            format!("{} is set to `{}` {location}, {effect}.", setting.name, setting.value);
-        let line = if is_fatal { Line::fail } else { Line::warn };
-        lines.push(line("build", message, remedy));
+        let cause = format!("{} is set to `{}` {location}", setting.name, setting.value);
+        lines.push(match harm {
+            Harm::Fatal(effect) => Line::fail("build", format!("{cause}, {effect}."), remedy),
+            Harm::Minor(effect) => Line::warn("build", format!("{cause}, {effect}."), remedy),
+        });
     }
     if lines.is_empty() {
         let names: Vec<&str> = facts.settings.iter().map(|setting| setting.name.as_str()).collect();

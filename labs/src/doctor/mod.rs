@@ -74,7 +74,8 @@ impl Line {
 pub fn main(arguments: &DoctorArguments) -> Result<ExitCode, CliError> {
     let lines = diagnose(&Facts::gather(arguments.build));
     print!("{}", render(&lines));
-    Ok(ExitCode::from(u8::from(lines.iter().any(|line| line.health == Health::Fail))))
+    let has_failure = lines.iter().any(|line| line.health == Health::Fail);
+    Ok(if has_failure { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Renders the lines, followed by a summary.

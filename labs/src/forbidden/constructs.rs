@@ -30,6 +30,7 @@ const LINKER_ATTRIBUTES: &[&str] = &[
 ];
 const ORDINARY_RUST_HINT: &str = "ordinary Rust is enough here";
 
+/// Reports the forbidden constructs in a file.
 pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
     let mut traits = Traits::default();
     scan_tokens(tokens, findings, &mut traits);
@@ -60,7 +61,7 @@ fn scan_tokens(tokens: &TokenStream, findings: &mut Findings, traits: &mut Trait
         match token {
             TokenTree::Group(group) => {
                 let is_attribute = group.delimiter() == Delimiter::Bracket
-                    && matches!(before, [.., punct] if is_punct(Some(punct), '#') || is_punct(Some(punct), '!'));
+                    && (is_punct(before.last(), '#') || is_punct(before.last(), '!'));
                 if is_attribute {
                     check_attribute(group, findings);
                 }
@@ -129,6 +130,7 @@ fn trait_with_assoc_type(rest: &[TokenTree]) -> Option<String> {
 
 /// Returns the trait's name if this is a blanket impl: `impl<T: …> Name<…> for T`.
 fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
+    // Find the implementing type, which follows `for`.
     let body_index = rest.iter().position(
         |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
     )?;
@@ -136,6 +138,7 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
         rest[..body_index].iter().position(|token| name(token).as_deref() == Some("for"))?;
     let subject = name(rest.get(for_index + 1)?)?;
 
+    // Find the `>` that ends the impl's parameters. The trait's name follows it.
     let mut depth = 0;
     let mut end_of_parameters = 0;
     for (index, token) in rest[..for_index].iter().enumerate() {
@@ -150,6 +153,7 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
         }
     }
 
+    // The type must be one of the parameters, with nothing after it but a `where` clause.
     let is_parameter =
         rest[..end_of_parameters].iter().filter_map(name).any(|word| word == subject);
     let is_complete = rest.get(for_index + 2).and_then(name).is_none_or(|next| next == "where");
@@ -161,27 +165,29 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
 
 /// Returns whether a `static` is a constant table: not `mut`, and made of plain values.
 fn is_constant_table(rest: &[TokenTree]) -> bool {
-    let type_tokens = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
-    fn is_plain_type(token: &TokenTree) -> bool {
-        match token {
-            TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
-            TokenTree::Group(group) => {
-                group.stream().into_iter().all(|token| is_plain_type(&token))
-            }
-            TokenTree::Punct(_) | TokenTree::Literal(_) => true,
-        }
+    // Expect `NAME: TYPE =`. In a `static mut`, the second token is the name instead of the colon.
+    let has_colon = is_punct(rest.get(1), ':') && !is_path_separator(&rest[1..]);
+    let mut type_tokens = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
+    has_colon && type_tokens.all(is_plain_type)
+}
+
+/// Returns whether this part of a type names only [`IMMUTABLE_TYPES`].
+fn is_plain_type(token: &TokenTree) -> bool {
+    match token {
+        TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
+        TokenTree::Group(group) => group.stream().into_iter().all(|token| is_plain_type(&token)),
+        TokenTree::Punct(_) | TokenTree::Literal(_) => true,
     }
-    is_punct(rest.get(1), ':')
-        && !is_path_separator(&rest[1..])
-        && type_tokens.clone().all(is_plain_type)
 }
 
 /// Finds `&'a &'b`, with or without `mut`.
 fn check_nested_reference(span: Span, rest: &[TokenTree], findings: &mut Findings) {
-    let words: Vec<String> =
-        rest.iter().take(7).map(ToString::to_string).filter(|word| word != "mut").collect();
-    if let [first, outer, second, third, inner, ..] = &words[..]
-        && (first.as_str(), second.as_str(), third.as_str()) == ("'", "&", "'")
+    // After the first `&`, the longest form has these tokens: ' a mut & ' b mut.
+    const MAX_TOKENS: usize = 7;
+    let words = rest.iter().take(MAX_TOKENS).map(ToString::to_string);
+    let words: Vec<String> = words.filter(|word| word != "mut").collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    if let ["'", outer, "&", "'", inner, ..] = words[..]
         && outer != inner
         && inner != "static"
     {

@@ -20,23 +20,27 @@ fn builds_paths(tokens: &TokenStream) -> bool {
         let rest = &tokens[index..];
         match rest {
             [TokenTree::Group(group), ..] => builds_paths(&group.stream()),
+            // `$a::`
             [punct, TokenTree::Ident(word), after @ ..]
                 if is_punct(Some(punct), '$') && word != "crate" =>
             {
                 is_path_separator(after)
             }
+            // `::$`
             [_, _, punct, ..] => is_path_separator(rest) && is_punct(Some(punct), '$'),
             _ => false,
         }
     })
 }
 
+/// Checks attributes and, if the file's macros join paths, the arguments of calls to them.
 fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings: &mut Findings) {
     let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
     for (index, token) in tokens.iter().enumerate() {
         let TokenTree::Group(group) = token else { continue };
         check_calls(names, &group.stream(), joins_paths, findings);
         match &tokens[..index] {
+            // `name!(…)`
             [.., TokenTree::Ident(name), punct]
                 if joins_paths
                     && is_punct(Some(punct), '!')
@@ -46,6 +50,7 @@ fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings:
                 collect_idents(&group.stream(), &mut idents);
                 check_pairs(names, &idents, findings);
             }
+            // `#[…]`
             [.., punct]
                 if is_punct(Some(punct), '#') && group.delimiter() == Delimiter::Bracket =>
             {

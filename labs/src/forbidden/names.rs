@@ -67,6 +67,7 @@ impl Names {
         names
     }
 
+    /// Collects the file's imports and the names that it defines.
     fn gather(&mut self, tokens: &TokenStream) {
         let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
         for (index, token) in tokens.iter().enumerate() {
@@ -133,6 +134,8 @@ impl Names {
                     _ => {}
                 }
             }
+
+            // A branch that ends in braces has no span, and imports nothing itself.
             if let (Some(span), Some(name)) = (last_span, alias.or_else(|| path.last().cloned())) {
                 self.imports.push(Import { path, span, name, is_glob, is_public });
             }
@@ -142,14 +145,16 @@ impl Names {
     /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
     pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
         let mut targets = vec![self.resolve(path)];
-        let globs = self
-            .imports
-            .iter()
-            .filter(|import| import.is_glob && !self.defined_names.contains(&path[0]));
-        targets.extend(globs.map(|import| self.resolve(&[&import.path, path].concat())));
+        // Any glob import may provide a name that the file does not define.
+        for import in &self.imports {
+            if import.is_glob && !self.defined_names.contains(&path[0]) {
+                targets.push(self.resolve(&[&import.path, path].concat()));
+            }
+        }
         targets
     }
 
+    /// Returns a path with its first name replaced by what that name imports, repeatedly.
     fn resolve(&self, path: &[String]) -> Vec<String> {
         let mut path = path.to_vec();
         for _ in 0..MAX_ALIAS_DEPTH {
@@ -159,6 +164,7 @@ impl Names {
             let name = path.get(relative_segments).cloned().unwrap_or_default();
             let Some(target) = self.aliases.get(&name) else { break };
             path.splice(..=relative_segments, target.iter().cloned());
+            // Stop at an import such as `use name::name`, which would expand forever.
             if target.first() == Some(&name) {
                 break;
             }
@@ -194,32 +200,44 @@ impl Names {
         self.scan_paths(tokens, findings);
     }
 
+    /// Checks every path and every method call in these tokens.
     fn scan_paths(&self, tokens: &TokenStream, findings: &mut Findings) {
         let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
         for (index, token) in tokens.iter().enumerate() {
             match token {
                 TokenTree::Group(group) => self.scan_paths(&group.stream(), findings),
                 TokenTree::Ident(first) if can_start_path(&tokens[..index]) => {
-                    let (path, length) = path_at(&tokens[index..]);
-                    let next = &tokens[index + length..];
-                    let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
-                    let is_called = matches!(next.first(), Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis);
-                    // A single name is a variable or a type unless it is called. Names that the
-                    // file defines itself are allowed.
-                    if !self.defined_names.contains(&path[0])
-                        && (path.len() > 1 || is_macro || is_called)
-                    {
-                        for target in self.resolve_all(&path) {
-                            let target = if is_macro { as_macro(target) } else { target };
-                            self.check(&target, first.span(), findings);
-                        }
-                    }
+                    self.check_path_at(&tokens[index..], first.span(), findings);
                 }
                 TokenTree::Ident(method) if is_method_call(&tokens, index) => {
                     self.check_method(method, findings)
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Checks the path with which these tokens start.
+    fn check_path_at(&self, tokens: &[TokenTree], span: Span, findings: &mut Findings) {
+        let (path, length) = path_at(tokens);
+        if self.defined_names.contains(&path[0]) {
+            return;
+        }
+
+        // A single name is a variable or a type unless it is called.
+        let next = &tokens[length..];
+        let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
+        let is_called = matches!(
+            next.first(),
+            Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis
+        );
+        if path.len() == 1 && !is_macro && !is_called {
+            return;
+        }
+
+        for target in self.resolve_all(&path) {
+            let target = if is_macro { as_macro(target) } else { target };
+            self.check(&target, span, findings);
         }
     }
 

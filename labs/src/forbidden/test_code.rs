@@ -22,23 +22,24 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
         let builtin_count = attributes.iter().take_while(|attribute| is_builtin(attribute)).count();
         let is_for_tests =
             attributes[..builtin_count].iter().any(|attribute| is_test_only(attribute));
-        if let Some(length) = item_length(item).filter(|_| is_for_tests) {
+        let attribute_length = rest.len() - item.len();
+
+        if is_for_tests && let Some(length) = item_length(item) {
+            // Drop the item with its attributes.
             rest = &item[length..];
         } else if builtin_count < attributes.len() {
-            // Any other attribute may be a macro.
-            let length = rest.len() - item.len() + item_length(item).unwrap_or(item.len());
+            // Copy the whole item, because an attribute that is not built in may be a macro.
+            let length = attribute_length + item_length(item).unwrap_or(item.len());
             output.extend_from_slice(&rest[..length]);
             rest = &rest[length..];
         } else if !attributes.is_empty() {
-            output.extend_from_slice(&rest[..rest.len() - item.len()]);
+            // Copy the attributes, and continue with the item.
+            output.extend_from_slice(&rest[..attribute_length]);
             rest = item;
         } else {
-            let is_macro_argument = match &output[..] {
-                [.., punct, TokenTree::Ident(_)] | [.., punct] => is_punct(Some(punct), '!'),
-                [] => false,
-            };
+            // Copy one token. A block is stripped in turn, unless it is the input of a macro.
             output.push(match token {
-                TokenTree::Group(group) if is_block(token) && !is_macro_argument => {
+                TokenTree::Group(group) if is_block(token) && !ends_with_macro_name(&output) => {
                     Group::new(Delimiter::Brace, strip(group.stream())).into()
                 }
                 _ => token.clone(),
@@ -47,6 +48,14 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
         }
     }
     output.into_iter().collect()
+}
+
+/// Returns whether the tokens end with `name!` or `macro_rules! name`.
+fn ends_with_macro_name(tokens: &[TokenTree]) -> bool {
+    match tokens {
+        [.., punct, TokenTree::Ident(_)] | [.., punct] => is_punct(Some(punct), '!'),
+        [] => false,
+    }
 }
 
 /// Splits the tokens into the leading attributes and the rest.
@@ -84,8 +93,11 @@ fn needs_test(condition: &[TokenTree]) -> bool {
             let list: Vec<TokenTree> = list.stream().into_iter().collect();
             let mut parts =
                 list.split(|token| is_punct(Some(token), ',')).filter(|part| !part.is_empty());
-            let is_any = is_word(name, "any") && !list.is_empty();
-            is_word(name, "all") && parts.any(needs_test) || is_any && parts.all(needs_test)
+            if is_word(name, "all") {
+                parts.any(needs_test)
+            } else {
+                is_word(name, "any") && !list.is_empty() && parts.all(needs_test)
+            }
         }
         _ => false,
     }
@@ -94,33 +106,47 @@ fn needs_test(condition: &[TokenTree]) -> bool {
 /// Returns the number of tokens in the item or statement that starts here; `None` if its kind is
 /// not recognized.
 fn item_length(tokens: &[TokenTree]) -> Option<usize> {
-    let is_end = |token: &TokenTree| is_punct(Some(token), ';');
-    let length_until =
-        |is_last: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(is_last)? + 1);
+    // Skip `pub` or `pub(…)`.
     let visibility_length = match tokens {
         [word, TokenTree::Group(_), ..] if is_word(word, "pub") => 2,
         [word, ..] if is_word(word, "pub") => 1,
         _ => 0,
     };
     let item = &tokens[visibility_length..];
-    let is_qualifier = |token: &&TokenTree| is_one_of(token, &["async", "const", "unsafe"]);
-    let unqualified_item = &item[item.iter().take_while(is_qualifier).count()..];
-    match (item, unqualified_item) {
-        ([first, ..], _) if is_block(first) => Some(visibility_length + 1),
-        ([first, ..], _) if is_one_of(first, &["use", "type", "let"]) => length_until(&is_end),
-        ([first, _, punct, ..], _)
-            if is_one_of(first, &["const", "static"]) && is_punct(Some(punct), ':') =>
-        {
-            length_until(&is_end)
+
+    // A block is a single token. Simple declarations end with a semicolon.
+    match item {
+        [first, ..] if is_block(first) => return Some(visibility_length + 1),
+        [first, ..] if is_one_of(first, &["use", "type", "let"]) => {
+            return length_until(tokens, is_semicolon);
         }
-        (_, [first, ..]) if is_one_of(first, &["impl", "trait"]) => length_until(&is_block),
-        (_, [first, TokenTree::Ident(_), ..])
-            if is_one_of(first, &["fn", "mod", "struct", "enum"]) =>
+        [first, _, colon, ..]
+            if is_one_of(first, &["const", "static"]) && is_punct(Some(colon), ':') =>
         {
-            length_until(&|token| is_end(token) || is_block(token))
+            return length_until(tokens, is_semicolon);
+        }
+        _ => {}
+    }
+
+    // The other items can have qualifiers, and end with their body if they have one.
+    let qualifier_count =
+        item.iter().take_while(|token| is_one_of(token, &["async", "const", "unsafe"])).count();
+    match &item[qualifier_count..] {
+        [first, ..] if is_one_of(first, &["impl", "trait"]) => length_until(tokens, is_block),
+        [first, TokenTree::Ident(_), ..] if is_one_of(first, &["fn", "mod", "struct", "enum"]) => {
+            length_until(tokens, |token| is_semicolon(token) || is_block(token))
         }
         _ => None,
     }
+}
+
+/// Returns the number of tokens up to and including the first that `is_last` accepts.
+fn length_until(tokens: &[TokenTree], is_last: fn(&TokenTree) -> bool) -> Option<usize> {
+    Some(tokens.iter().position(is_last)? + 1)
+}
+
+fn is_semicolon(token: &TokenTree) -> bool {
+    is_punct(Some(token), ';')
 }
 
 fn is_block(token: &TokenTree) -> bool {

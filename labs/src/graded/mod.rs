@@ -40,19 +40,21 @@ impl StudentFiles {
     /// Returns the files needed by this part's tests: the part's own files and those of the earlier
     /// parts it depends on. The optional labs do not depend on each other.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
-        let count = self.position(lab).map_or(0, |position| position + 1);
-        let parts = &self.parts[..count];
-        let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
-        let part_files = parts.last().into_iter().flat_map(files_of_part);
-        let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
+        let Ok(position) = self.position(lab) else { return Vec::new() };
 
-        let is_prerequisite = |part: &&Part| !part.optional || lab_of(&part.lab) == lab_of(lab);
+        // Take the files of the parts up to this one, except those of other optional labs.
+        let mut required = Vec::new();
+        for part in &self.parts[..=position] {
+            if !part.optional || lab_of(&part.lab) == lab_of(lab) {
+                required.extend(files_of_part(part));
+            }
+        }
 
-        let mut required: Vec<&str> =
-            parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
-        required.retain(|file| {
-            (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
-        });
+        // A part of Raft needs only Raft's files. A project shares no files with other labs.
+        if files_of_part(&self.parts[position]).all(|file| file.starts_with(RAFT_DIR)) {
+            required.retain(|file| file.starts_with(RAFT_DIR));
+        }
+        required.retain(|file| project_of_file(file) == self.project_of(lab));
 
         required.sort_unstable();
         required.dedup();
@@ -115,16 +117,18 @@ pub(crate) fn review_findings(files: &Files) -> impl Iterator<Item = String> {
 /// reason for each of the latter.
 pub fn split_held(files: &Files) -> (Files, BTreeMap<String, String>) {
     let mut held_files = BTreeMap::new();
-    let mut files = files.clone();
-    files.retain(|path, bytes| {
-        let violations = find_forbidden(path, &String::from_utf8_lossy(bytes));
-        let Some(first) = violations.first() else { return true };
-        held_files.insert(path.clone(), format!("held for review: {path}:{first}"));
-        false
-    });
-    (files, held_files)
+    let mut permitted_files = Files::new();
+    for (path, bytes) in files {
+        let findings = find_forbidden(path, &String::from_utf8_lossy(bytes));
+        if let Some(first) = findings.first() {
+            held_files.insert(path.clone(), format!("held for review: {path}:{first}"));
+        } else {
+            permitted_files.insert(path.clone(), bytes.clone());
+        }
+    }
+    (permitted_files, held_files)
 }
 
-fn files_of_part(part: &Part) -> impl Iterator<Item = &str> + Clone {
+fn files_of_part(part: &Part) -> impl Iterator<Item = &str> {
     part.files.iter().map(String::as_str)
 }

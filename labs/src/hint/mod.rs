@@ -22,23 +22,27 @@ pub fn main(arguments: &HintArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let course = Course::load(&workspace)?;
     let book = HintBook::read(&workspace.root, &course)?;
+
+    // Without a name, or with that of a part, the hint is for the next task.
     let next = match &arguments.name {
         None => course.next(),
-        Some(name) => match course.parts.iter().find(|part| part.lab == name.to_lowercase()) {
-            Some(part) if matches!(part.next(), NextTask::Done) => {
+        Some(name) => {
+            let Some(part) = course.parts.iter().find(|part| part.lab == name.to_lowercase())
+            else {
+                print!("{}", render(&book.find(name)?, arguments.level));
+                return Ok(ExitCode::SUCCESS);
+            };
+            if matches!(part.next(), NextTask::Done) {
                 println!(
                     "{} is complete: all functions are implemented and all tests passed.",
                     part.lab
                 );
                 return Ok(ExitCode::SUCCESS);
             }
-            Some(part) => part.next(),
-            None => {
-                print!("{}", render(&book.find(name)?, arguments.level));
-                return Ok(ExitCode::SUCCESS);
-            }
-        },
+            part.next()
+        }
     };
+
     match book.topic_of_task(&next) {
         Some(topic) => print!("{}", render(&topic, arguments.level)),
         // There is either nothing left to do or no hint for the next task.

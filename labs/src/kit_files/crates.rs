@@ -51,13 +51,18 @@ impl Manifest {
 
     /// Returns patterns for the manifest, the README and the first source file of each target.
     pub(super) fn root_patterns(&self) -> Vec<String> {
+        // Start with the files that have a fixed name or a single setting.
         let declared = [self.get("lib", "path"), self.get("package", "build")];
         let declared = declared.into_iter().filter_map(|path| path?.as_str());
         let defaults = [MANIFEST, "README.md", "build.rs", "src/lib.rs", "src/main.rs"];
         let mut patterns: Vec<String> = declared.chain(defaults).map(str::to_owned).collect();
+
+        // Add the targets that the manifest lists, and those that Cargo searches for.
         for [table, switch, folder] in TARGET_KINDS {
-            let is_searched = self.get("package", switch).and_then(Item::as_bool).unwrap_or(true);
-            let mut names = Vec::from_iter(is_searched.then_some("*"));
+            let mut names = Vec::new();
+            if self.get("package", switch).and_then(Item::as_bool).unwrap_or(true) {
+                names.push("*");
+            }
             for target in
                 self.document.get(table).and_then(Item::as_array_of_tables).into_iter().flatten()
             {
@@ -126,46 +131,68 @@ pub(crate) fn with_dependencies(
 pub(crate) fn referenced_files(path: &str, bytes: &[u8]) -> Vec<String> {
     let Some(stem) = path.strip_suffix(".rs") else { return Vec::new() };
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+    // A module's file is next to this file, or in the folder that is named after it.
     let mut module_folders = vec![folder.to_owned(), stem.to_owned()];
     let mut paths = Vec::new();
     let text = String::from_utf8_lossy(bytes);
     let mut lines =
         text.lines().map(str::trim_ascii_start).filter(|line| !line.starts_with("//")).peekable();
     while let Some(line) = lines.next() {
-        if let Some((name, is_inline)) = declared_module(line) {
-            let modules: Vec<String> =
-                module_folders.iter().map(|folder| format!("{folder}/{name}")).collect();
-            if is_inline {
-                module_folders.extend(modules.into_iter().take(2));
-            } else {
-                paths.extend(
-                    modules
-                        .iter()
-                        .flat_map(|module| [format!("{module}.rs"), format!("{module}/mod.rs")]),
-                );
+        match declared_module(line) {
+            // The modules inside an inline module are in its folder. Only one level is followed.
+            Some(Module::Inline(name)) => {
+                module_folders.extend([format!("{folder}/{name}"), format!("{stem}/{name}")]);
             }
+            Some(Module::File(name)) => {
+                for parent in &module_folders {
+                    paths.push(format!("{parent}/{name}.rs"));
+                    paths.push(format!("{parent}/{name}/mod.rs"));
+                }
+            }
+            None => {}
         }
 
         let has_path = line.starts_with("#[") && line.contains("path");
         if has_path || (line.contains('!') && line.contains("include")) {
-            // Rustfmt moves a long argument to the next line.
-            let line = [line, lines.peek().filter(|_| line.ends_with('(')).unwrap_or(&"")].concat();
-            for prefix in ["include!", "include_str!", "include_bytes!", "path =", "path="] {
-                let literals = line
-                    .split(prefix)
-                    .skip(1)
-                    .filter_map(|rest| rest.trim_start_matches(['(', ' ']).strip_prefix('"'));
-                paths.extend(
-                    literals.filter_map(|literal| join(folder, literal.split_once('"')?.0)),
-                );
+            // Add the next line if rustfmt has moved a long argument there.
+            let mut code = line.to_owned();
+            if line.ends_with('(')
+                && let Some(next_line) = lines.peek()
+            {
+                code.push_str(next_line);
+            }
+            paths.extend(quoted_paths(&code).into_iter().filter_map(|path| join(folder, path)));
+        }
+    }
+    paths
+}
+
+/// Returns the string literals that follow an `include` macro or `path =`.
+fn quoted_paths(code: &str) -> Vec<&str> {
+    let mut paths = Vec::new();
+    for prefix in ["include!", "include_str!", "include_bytes!", "path =", "path="] {
+        for rest in code.split(prefix).skip(1) {
+            if let Some(literal) = rest.trim_start_matches(['(', ' ']).strip_prefix('"')
+                && let Some((path, _)) = literal.split_once('"')
+            {
+                paths.push(path);
             }
         }
     }
     paths
 }
 
-/// Returns the name of the module that a line declares, and whether its body follows.
-fn declared_module(mut line: &str) -> Option<(&str, bool)> {
+/// The declaration of a module, with its name.
+enum Module<'a> {
+    /// `mod name { … }`
+    Inline(&'a str),
+    /// `mod name;`
+    File(&'a str),
+}
+
+/// Returns the module that a line declares.
+fn declared_module(mut line: &str) -> Option<Module<'_>> {
+    // Skip the attributes and the visibility.
     while line.starts_with("#[") {
         line = line.split_once(']')?.1.trim_ascii_start();
     }
@@ -173,9 +200,11 @@ fn declared_module(mut line: &str) -> Option<(&str, bool)> {
         line =
             if rest.starts_with('(') { rest.split_once(')')?.1 } else { rest }.trim_ascii_start();
     }
+
     let rest = line.strip_prefix("mod ")?;
     let (name, rest) = rest.split_at(rest.find([';', '{'])?);
-    Some((name.trim().trim_start_matches("r#"), rest.starts_with('{')))
+    let name = name.trim().trim_start_matches("r#");
+    Some(if rest.starts_with('{') { Module::Inline(name) } else { Module::File(name) })
 }
 
 /// Resolves a path relative to a folder of the workspace. Returns `None` if it leaves the

@@ -124,6 +124,7 @@ impl Progress {
         if fresh {
             clear(directory).map_err(to_cli_error)?;
         }
+
         let path = directory.join(PROGRESS_FILE);
         let mut file = OpenOptions::new()
             .create(true)
@@ -132,7 +133,9 @@ impl Progress {
             .open(&path)
             .map_err(to_cli_error)?;
         let text = fs::read(&path).map_err(to_cli_error)?;
-        // An incomplete last line means that the command was killed mid-write.
+
+        // Read the complete lines, and cut off an incomplete last one, which means that the command
+        // was killed mid-write. A new file starts with the identity.
         let end = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
         let scenarios = read(&text[..end], &identity, directory)?;
         file.set_len(end as u64)
@@ -305,14 +308,9 @@ fn read(
         (1..).zip(text.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.is_empty());
     let Some((_, first)) = lines.next() else { return Ok(scenarios) };
     check_identity(first, identity, directory)?;
+
     for (number, line) in lines {
-        let batch = serde_json::from_slice(line).ok().filter(|batch: &Batch| {
-            let next = scenarios
-                .get(&batch.scenario)
-                .and_then(|progress| progress.next_seed)
-                .unwrap_or(batch.from);
-            batch.from == next && batch.to > batch.from
-        });
+        let batch = serde_json::from_slice(line).ok().filter(|batch| is_next(batch, &scenarios));
         let batch = batch.ok_or_else(|| {
             CliError::usage(format!(
                 "line {number} of {} is corrupt, so there is no way to tell which seeds were run: \
@@ -323,6 +321,12 @@ fn read(
         scenarios.entry(batch.scenario.clone()).or_default().add(batch);
     }
     Ok(scenarios)
+}
+
+/// Returns whether a batch has seeds, and starts where its scenario's previous batch ended.
+fn is_next(batch: &Batch, scenarios: &BTreeMap<String, ScenarioProgress>) -> bool {
+    let next_seed = scenarios.get(&batch.scenario).and_then(|progress| progress.next_seed);
+    batch.to > batch.from && next_seed.is_none_or(|seed| seed == batch.from)
 }
 
 /// Rejects progress that has a different identity.

@@ -143,7 +143,7 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
     let scenarios = session.scenarios.iter().map(|(_, scenario)| scenario);
     let report = Report::from_progress(&session.progress, scenarios, &arguments.labs, sources);
     session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
-    Ok(ExitCode::from(u8::from(report.failed > 0)))
+    Ok(if report.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Returns the test programs: either the one given, or the workspace's programs along with their
@@ -237,8 +237,13 @@ fn obligations(counts: &BTreeMap<String, u64>) -> Vec<Obligations> {
 /// Renders a readable summary. `file` is the path of the complete report.
 fn render(report: &Report, file: &str) -> String {
     let groups = group_by_cause(report.failures.iter().map(|entry| entry.failures.clone()));
-    let mut out =
-        text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
+    let extent = text::Extent {
+        runs: report.runs,
+        scenarios: report.scenarios.len(),
+        first_seed: report.from,
+        seeds: report.seeds,
+    };
+    let mut out = text::failures(&groups, extent);
     out.push('\n');
 
     row(&mut out, "virtual", &text::duration(report.virtual_ns as f64 / 1e9));

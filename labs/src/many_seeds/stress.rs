@@ -67,6 +67,8 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
         &session.progress,
         session.scenarios.iter().map(|(_, listed)| listed),
     );
+
+    // Shrink one run for each of the most frequent causes.
     if !arguments.no_shrink {
         let folder = match arguments.common.dir {
             Some(_) => session.progress.shrunk_dir(),
@@ -79,7 +81,8 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
         }
     }
     session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
-    Ok(ExitCode::from(u8::from(report.failed + report.not_judged > 0)))
+    let has_passed = report.failed == 0 && report.not_judged == 0;
+    Ok(if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Shrinks the representative run of a group and writes its file, or records why it could not be
@@ -122,20 +125,15 @@ impl Report {
             failures.extend(scenario_progress.failures);
         }
         let groups = group_by_cause(failures);
-        let count = |not_judged: bool| {
-            groups
-                .iter()
-                .filter(|group| group.not_judged == not_judged)
-                .map(|group| group.runs)
-                .sum()
-        };
+        let (not_judged, failed): (Vec<&Group>, Vec<&Group>) =
+            groups.iter().partition(|group| group.not_judged);
         Report {
             stress_report: FORMAT_VERSION,
             fingerprint: progress.identity().fingerprint.clone(),
             from: progress.identity().from,
             runs: tests.iter().map(|test| test.runs).sum(),
-            failed: count(false),
-            not_judged: count(true),
+            failed: failed.iter().map(|group| group.runs).sum(),
+            not_judged: not_judged.iter().map(|group| group.runs).sum(),
             tests,
             groups,
         }
@@ -146,8 +144,13 @@ impl Report {
 fn render(report: &Report, file: &str) -> String {
     let seeds =
         report.tests.iter().filter(|test| test.seeded).map(|test| test.runs).min().unwrap_or(0);
-    let mut out =
-        text::failures(&report.groups, report.runs, report.tests.len(), (report.from, seeds));
+    let extent = text::Extent {
+        runs: report.runs,
+        scenarios: report.tests.len(),
+        first_seed: report.from,
+        seeds,
+    };
+    let mut out = text::failures(&report.groups, extent);
     out.push_str(&format!("\n  {:<12}{file}\n", "report"));
     out
 }

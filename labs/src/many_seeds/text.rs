@@ -2,7 +2,7 @@
 //! the only way information is conveyed.
 
 use super::Group;
-use crate::layout::row;
+use crate::layout::{WIDTH, row};
 use crate::shrink::{changes, describe_remaining};
 use crate::table;
 use indicatif::HumanCount;
@@ -15,6 +15,7 @@ const MAX_DETAILED_CAUSES: usize = 3;
 const MAX_CAUSES: usize = 9;
 /// The maximum number of scenarios to list per cause.
 const MAX_SCENARIOS: usize = 3;
+/// The maximum number of seeds or ranges of seeds to list per scenario.
 const MAX_RANGES: usize = 8;
 /// The maximum number of remaining faults to list for a shrunk run.
 const MAX_FAULTS: usize = 4;
@@ -24,9 +25,18 @@ pub(super) fn json(report: &impl Serialize) -> String {
     serde_json::to_string_pretty(report).expect("strings and numbers always serialize") + "\n"
 }
 
-/// Summarizes the runs. `seeds` is the first seed and the number of seeds per scenario.
-pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u64, u64)) -> String {
-    let mut out = format!("{}\n", textwrap::fill(&verdict(groups, runs, scenarios, seeds), 80));
+/// What was run.
+pub(super) struct Extent {
+    pub(super) runs: u64,
+    pub(super) scenarios: usize,
+    pub(super) first_seed: u64,
+    /// The number of seeds per scenario; 0 if no scenario depends on the seed.
+    pub(super) seeds: u64,
+}
+
+/// Summarizes the runs, and describes the most frequent causes of failure.
+pub(super) fn failures(groups: &[Group], extent: Extent) -> String {
+    let mut out = format!("{}\n", textwrap::fill(&verdict(groups, extent), WIDTH));
     for (number, group) in (1..).zip(groups.iter().take(MAX_CAUSES)) {
         if number <= MAX_DETAILED_CAUSES {
             out.push_str(&format!("\n{}\n", heading(number, group)));
@@ -46,18 +56,26 @@ pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u6
     out
 }
 
-fn verdict(groups: &[Group], runs: u64, scenarios: usize, (from, seeds): (u64, u64)) -> String {
+fn verdict(groups: &[Group], extent: Extent) -> String {
+    let Extent { runs, scenarios, first_seed: from, seeds } = extent;
     let seeds = match seeds {
         0 => String::new(),
         1 => format!(" (seed {from})"),
         _ => format!(" (seeds {} to {})", HumanCount(from), HumanCount(from + seeds - 1)),
     };
-    let count = |is_judged: bool| {
-        let groups = groups.iter().filter(|group| group.not_judged != is_judged);
-        groups.fold((0, 0), |(runs, causes), group| (runs + group.runs, causes + 1))
-    };
-    let (failed, causes) = count(true);
-    let (not_judged, _) = count(false);
+
+    let mut failed = 0;
+    let mut causes = 0;
+    let mut not_judged = 0;
+    for group in groups {
+        if group.not_judged {
+            not_judged += group.runs;
+        } else {
+            failed += group.runs;
+            causes += 1;
+        }
+    }
+
     let mut verdict = match failed {
         0 if not_judged > 0 => "none failed".to_owned(),
         0 => "all passed".to_owned(),
@@ -85,7 +103,10 @@ fn heading(number: usize, group: &Group) -> String {
     } else {
         format!("{} of {} scenarios", plural(group.runs, "run"), group.seeds.len())
     };
-    let max_width = 80_usize.saturating_sub(runs.chars().count() + prefix.len() + 7);
+
+    // Shorten the cause to fit on the line, next to the number, the separators and a small margin.
+    const RESERVED_COLUMNS: usize = 7;
+    let max_width = WIDTH.saturating_sub(runs.chars().count() + prefix.len() + RESERVED_COLUMNS);
     let cause: String = match group.cause.chars().count() {
         length if length > max_width => {
             group.cause.chars().take(max_width - 1).chain(['…']).collect()

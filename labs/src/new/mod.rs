@@ -58,25 +58,25 @@ pub fn files(name: &str) -> Files {
 /// Returns why a name cannot be used in the workspace that has this lock file.
 fn check_name(name: &str, lock: &str) -> Option<&'static str> {
     let identifier = name.replace('-', "_");
-    let is_allowed = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
-    let is_word = |word: &str| {
-        word.starts_with(|character: char| character.is_ascii_lowercase())
-            && word.chars().all(is_allowed)
-    };
-    let first = identifier.split('_').next().unwrap_or_default();
-    if !identifier.split('_').all(is_word) {
+    let first_word = identifier.split('_').next().unwrap_or_default();
+    let before_digits = first_word.split(|character: char| character.is_ascii_digit()).next();
+    if !identifier.split('_').all(is_lowercase_word) {
         Some("a name consists of lowercase words that begin with a letter, joined by hyphens")
-    } else if first == STORE_PREFIX
-        || first.split(|character: char| character.is_ascii_digit()).next() == Some("lab")
-    {
+    } else if first_word == STORE_PREFIX || before_digits == Some("lab") {
         Some("the course's own tests begin with that word")
     } else if RESERVED_NAMES.split(' ').any(|word| word == name) {
         Some("the name is reserved")
+    } else if lock.replace('-', "_").contains(&format!("name = \"{identifier}\"")) {
+        Some("another crate has that name")
     } else {
-        lock.replace('-', "_")
-            .contains(&format!("name = \"{identifier}\""))
-            .then_some("another crate has that name")
+        None
     }
+}
+
+/// Returns whether this is a lowercase letter, followed by lowercase letters and digits.
+fn is_lowercase_word(word: &str) -> bool {
+    word.starts_with(|character: char| character.is_ascii_lowercase())
+        && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
 }
 
 #[cfg(test)]

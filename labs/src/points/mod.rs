@@ -89,11 +89,11 @@ pub fn score_with<'a>(
         let is_original = scoring == Scoring::Original;
         let can_be_capped = points < max && (is_original || !capped_labs.contains(lab(name)));
 
-        let first = losses.clone().find(|result| !seen_causes.contains(&result.cause));
-        let ceiling = first
-            .filter(|_| can_be_capped)
-            .map(|first| Ceiling { points, test: first.test.clone() });
-        if ceiling.is_some() {
+        // Cap the part at its first data loss whose cause is not covered by an earlier cap.
+        let new_loss = losses.clone().find(|result| !seen_causes.contains(&result.cause));
+        let mut ceiling = None;
+        if can_be_capped && let Some(loss) = new_loss {
+            ceiling = Some(Ceiling { points, test: loss.test.clone() });
             capped_labs.insert(lab(name));
         }
 
@@ -110,44 +110,50 @@ impl ScoredPart<'_> {
     /// Returns the part's score. Its certain points are those that remain if every ungraded test
     /// fails.
     pub fn points(&self) -> Points {
-        let ceiling = self.ceiling.as_ref().map_or(f64::INFINITY, |ceiling| ceiling.points);
-        let total = |assumed: Status| {
-            let scores = self.results.iter().map(|result| match result.status {
-                Status::NotGraded => result.score_if(assumed),
-                status => result.score_if(status),
-            });
-            let sum: f64 = scores.sum();
-            if sum > 0.0 { sum.min(ceiling) } else { 0.0 }
-        };
-        let points = total(Status::Failed);
+        let points = self.total_if(Status::Failed);
         let max = self.results.iter().map(|result| result.worth).sum();
-        Points { points, ungraded: total(Status::Passed) - points, max }
+        Points { points, ungraded: self.total_if(Status::Passed) - points, max }
+    }
+
+    /// Returns the score, between 0 and the cap, if every ungraded test had this status.
+    fn total_if(&self, assumed: Status) -> f64 {
+        let scores = self.results.iter().map(|result| match result.status {
+            Status::NotGraded => result.score_if(assumed),
+            status => result.score_if(status),
+        });
+        let sum: f64 = scores.sum();
+        let ceiling = self.ceiling.as_ref().map_or(f64::INFINITY, |ceiling| ceiling.points);
+        if sum > 0.0 { sum.min(ceiling) } else { 0.0 }
     }
 
     /// Tells the student why the score is not the sum of the passed tests. The messages reveal
     /// nothing about the `hidden` tests.
     pub fn explanations(&self, hidden: &BTreeSet<String>) -> Vec<String> {
-        let is_cap_shown = self.ceiling.as_ref().is_some_and(|cap| !hidden.contains(&cap.test));
-        let cap = self.ceiling_message().filter(|_| is_cap_shown);
-        self.deduction_message(hidden).into_iter().chain(cap).collect()
+        let mut messages = Vec::new();
+        messages.extend(self.deduction_message(hidden));
+        if self.ceiling.as_ref().is_some_and(|cap| !hidden.contains(&cap.test)) {
+            messages.extend(self.ceiling_message());
+        }
+        messages
     }
 
     fn deduction_message(&self, hidden: &BTreeSet<String>) -> Option<String> {
         let visible = self.results.iter().filter(|result| !hidden.contains(&result.test));
         let failed = visible.clone().filter(|result| result.score() < 0.0);
         let names: Vec<&str> = failed.clone().map(|result| result.test.as_str()).collect();
+        if names.is_empty() {
+            return None;
+        }
+
         let amount: f64 = failed.map(|result| result.deduction).sum();
         let is_negative = visible.map(TestResult::score).sum::<f64>() < 0.0;
-        (!names.is_empty()).then(|| {
-            format!(
-                "{} has a deduction of {} for failing tests that have no points of their own: \
-                 {}.{}",
-                self.name,
-                count_points(amount),
-                names.join(", "),
-                if is_negative { " A part never scores below 0." } else { "" }
-            )
-        })
+        Some(format!(
+            "{} has a deduction of {} for failing tests that have no points of their own: {}.{}",
+            self.name,
+            count_points(amount),
+            names.join(", "),
+            if is_negative { " A part never scores below 0." } else { "" }
+        ))
     }
 
     /// Explains why the score is capped, if it is.

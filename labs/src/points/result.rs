@@ -117,8 +117,13 @@ impl TestResult {
 
     /// Returns the command that reproduces the failure on a student's machine, as it was graded.
     pub fn replay_command(&self) -> Option<String> {
-        let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        // Results of kits before 0.4.0 do not say so.
+        if self.status != Status::Failed {
+            return None;
+        }
+        let seed = self.seed?;
+
+        // Labs 2 and 4 are always graded in separate processes, but the results of kits before
+        // 0.4.0 do not set `apart`.
         let is_raft = ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab));
         let option = if self.apart || is_raft { " --apart" } else { "" };
         Some(format!("cargo labs replay {} {seed}{option}", self.test))

@@ -270,10 +270,16 @@ impl Course {
     }
 }
 
-/// Returns every scenario of the built test programs by name, with the time of the last edit to the
-/// code that it tests.
-fn scenarios(workspace: &Workspace) -> BTreeMap<String, (Listed, u64)> {
-    let mut scenarios: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
+/// A scenario of a built test program.
+struct BuiltScenario {
+    listed: Listed,
+    /// When the code that it tests was last edited, in milliseconds since the Unix epoch.
+    modified_ms: u64,
+}
+
+/// Returns every scenario of the built test programs by name.
+fn scenarios(workspace: &Workspace) -> BTreeMap<String, BuiltScenario> {
+    let mut scenarios = BTreeMap::new();
     for binary in workspace.last_binaries() {
         let package = binary.directory().strip_prefix(&workspace.root).ok().and_then(Path::to_str);
         let tested_dirs = package.map(fingerprint::tested_dirs).unwrap_or_default();
@@ -283,7 +289,7 @@ fn scenarios(workspace: &Workspace) -> BTreeMap<String, (Listed, u64)> {
             .max()
             .unwrap_or(0);
         for listed in binary.list().unwrap_or_default() {
-            scenarios.insert(listed.name.clone(), (listed, modified_ms));
+            scenarios.insert(listed.name.clone(), BuiltScenario { listed, modified_ms });
         }
     }
     scenarios
@@ -300,7 +306,7 @@ fn last_modified_ms(folder: &Path) -> u64 {
         .unwrap_or(0)
 }
 
-/// Reads the files of a part.
+/// Returns the path and the text of each file of a part.
 fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
     let mut texts = Vec::new();
     for file in &part.files {
@@ -341,22 +347,21 @@ fn find_function(name: String, lab: &str, texts: &[(String, String)]) -> Functio
 fn tests(
     part: &Part,
     hints: &PartHints,
-    scenarios: &BTreeMap<String, (Listed, u64)>,
+    scenarios: &BTreeMap<String, BuiltScenario>,
     last: &BTreeMap<String, ExplainedResult>,
 ) -> Vec<Test> {
-    let in_part =
-        scenarios.values().filter(|(listed, _)| listed.part == part.lab && !is_secret(listed));
-    let mut names: Vec<&String> = in_part.map(|(listed, _)| &listed.name).collect();
+    let all_listed = scenarios.values().map(|scenario| &scenario.listed);
+    let in_part = all_listed.filter(|listed| listed.part == part.lab && !is_secret(listed));
+    let mut names: Vec<&String> = in_part.map(|listed| &listed.name).collect();
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
 
     let mut tests = Vec::new();
     for name in names {
-        let (listed, modified_ms) = match scenarios.get(name) {
-            Some((listed, modified_ms)) => (Some(listed), *modified_ms),
-            None => (None, 0),
-        };
+        let scenario = scenarios.get(name);
+        let listed = scenario.map(|scenario| &scenario.listed);
+        let modified_ms = scenario.map_or(0, |scenario| scenario.modified_ms);
         let last = last.get(name);
         tests.push(Test {
             name: name.clone(),

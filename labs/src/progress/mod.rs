@@ -66,27 +66,25 @@ fn table(course: &Course) -> String {
     let mut rows =
         vec![["part", "functions written", "tests passed", "points", ""].map(str::to_owned)];
     let parts = course.own_parts();
+
+    // Score the parts that have been built. The others have no results.
     let mut results: Vec<_> = parts.iter().map(|part| part.results()).collect();
     for results in results.iter_mut().flatten() {
         course.syllabus.apply(results);
     }
-    let known = parts.iter().zip(&results);
-    let known = known.filter_map(|(part, results)| Some((&*part.lab, results.as_deref()?)));
-    let scored = course.syllabus.score(known);
+    let mut built_parts = Vec::new();
+    for (part, results) in parts.iter().zip(&results) {
+        if let Some(results) = results {
+            built_parts.push((part.lab.as_str(), results.as_slice()));
+        }
+    }
+    let scored = course.syllabus.score(built_parts.into_iter());
 
     for part in &parts {
-        let implemented_count = part.functions.len() - part.stubs().count();
-        let functions = match part.functions.len() {
-            0 => "your design".to_owned(),
-            count => format!("{implemented_count} of {count}"),
-        };
-        let tests = format!("{} of {}", part.passed().count(), part.tests.len());
-        let score = scored.iter().find(|score| score.name == part.lab);
-        let points = score.map_or("unknown".to_owned(), |score| describe_points(score.points()));
-        let age = if part.is_stale() { "out of date" } else { "" };
-        rows.push([part.lab.clone(), functions, tests, points, age.to_owned()]);
+        rows.push(part_row(part, scored.iter().find(|score| score.name == part.lab)));
     }
 
+    // Add the total if it is known, and the notes below the table.
     let mut note = String::new();
     for message in scored.iter().flat_map(|part| part.explanations(&BTreeSet::new())) {
         note.push_str(&format!("\n{}\n", paragraph(&message, "", "")));
@@ -104,6 +102,19 @@ fn table(course: &Course) -> String {
     }
     let columns = [LEFT.at_least(6), RIGHT, RIGHT.at_least(17), RIGHT.at_least(12), LEFT];
     raftlab_table::render(&columns, &rows) + &note
+}
+
+/// Returns the table's row for a part. `score` is `None` before the part has been built.
+fn part_row(part: &PartProgress, score: Option<&ScoredPart<'_>>) -> [String; 5] {
+    let implemented_count = part.functions.len() - part.stubs().count();
+    let functions = match part.functions.len() {
+        0 => "your design".to_owned(),
+        count => format!("{implemented_count} of {count}"),
+    };
+    let tests = format!("{} of {}", part.passed().count(), part.tests.len());
+    let points = score.map_or("unknown".to_owned(), |score| describe_points(score.points()));
+    let age = if part.is_stale() { "out of date" } else { "" };
+    [part.lab.clone(), functions, tests, points, age.to_owned()]
 }
 
 /// Formats a score for a table: `5 of 25`.

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 /// The maximum size of the request line and headers.
 const MAX_HEAD_BYTES: usize = 16 << 10;
+const MAX_HEADERS: usize = 64;
 const MAX_BODY_BYTES: usize = 8 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -148,46 +149,66 @@ fn handle(
 
 /// Reads a request. Returns `None` if its host or secret is wrong.
 fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result<Option<Request>> {
-    let invalid_data = |reason: &str| io::Error::new(ErrorKind::InvalidData, reason.to_owned());
     let mut bytes = Vec::new();
     let mut buffer = [0; 4096];
     loop {
+        // Read until the request line and the headers are complete.
         let count = stream.read(&mut buffer)?;
         if count == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         bytes.extend_from_slice(&buffer[..count]);
-        let mut headers = [httparse::EMPTY_HEADER; 64];
-        let mut parsed = httparse::Request::new(&mut headers);
-        let head = parsed.parse(&bytes).map_err(|reason| invalid_data(&reason.to_string()))?;
-        let httparse::Status::Complete(head) = head else {
+        let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
+        let mut head = httparse::Request::new(&mut headers);
+        let status = head.parse(&bytes).map_err(|reason| invalid_data(&reason.to_string()))?;
+        let httparse::Status::Complete(head_length) = status else {
             if bytes.len() > MAX_HEAD_BYTES {
                 return Err(invalid_data("the request head is too long"));
             }
             continue;
         };
-        let header = |name: &str| {
-            let header =
-                parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-            std::str::from_utf8(header.value).ok()
-        };
-        // Checking the host prevents DNS rebinding attacks.
-        let hosts = [format!("{address}"), format!("localhost:{}", address.port())];
-        let is_local =
-            header("host").is_some_and(|host| hosts.iter().any(|expected| expected == host));
-        let path = parsed
-            .path
-            .and_then(|path| path.strip_prefix('/')?.strip_prefix(secret)?.strip_prefix('/'));
-        let (Some(path), true) = (path, is_local) else { return Ok(None) };
-        let length = header("content-length").map_or(Ok(0), str::parse::<usize>);
-        let length = length.ok().filter(|length| *length <= MAX_BODY_BYTES);
-        let length = length.ok_or_else(|| invalid_data("the request body is too long"))?;
-        let method = parsed.method.unwrap_or_default().to_owned();
-        let path = path.to_owned();
-        let mut body = bytes.split_off(head);
+
+        let Some(path) = authorized_path(&head, secret, address) else { return Ok(None) };
+        let method = head.method.unwrap_or_default().to_owned();
+        let length = body_length(&head)?;
+
+        // Read the rest of the body, whose start may have arrived with the head.
+        let mut body = bytes.split_off(head_length);
         let remaining = length.saturating_sub(body.len());
         stream.take(remaining as u64).read_to_end(&mut body)?;
         body.truncate(length);
         return Ok(Some(Request { method, path, body }));
     }
+}
+
+/// Returns the path after the secret, or `None` if the host or the secret is wrong.
+fn authorized_path(
+    head: &httparse::Request<'_, '_>,
+    secret: &str,
+    address: SocketAddr,
+) -> Option<String> {
+    // Checking the host prevents DNS rebinding attacks.
+    let host = header(head, "host")?;
+    let own_hosts = [address.to_string(), format!("localhost:{}", address.port())];
+    if !own_hosts.iter().any(|own_host| own_host == host) {
+        return None;
+    }
+    head.path?.strip_prefix(&format!("/{secret}/")).map(str::to_owned)
+}
+
+fn body_length(head: &httparse::Request<'_, '_>) -> io::Result<usize> {
+    let Some(text) = header(head, "content-length") else { return Ok(0) };
+    match text.parse() {
+        Ok(length) if length <= MAX_BODY_BYTES => Ok(length),
+        _ => Err(invalid_data("the request body is too long")),
+    }
+}
+
+fn header<'a>(head: &httparse::Request<'_, 'a>, name: &str) -> Option<&'a str> {
+    let header = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+    std::str::from_utf8(header.value).ok()
+}
+
+fn invalid_data(reason: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, reason)
 }

@@ -27,7 +27,7 @@ use scenario::line::Line;
 use serde::Deserialize;
 use serde_json::json;
 pub use session::Script;
-use session::Session;
+use session::{Configuration, Session};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -88,12 +88,16 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             Binary::at(path, workspace.root.join("raft"))
         }
-        None => build_explorer()?.0,
+        None => {
+            let (program, _presets) = build_explorer()?;
+            program
+        }
     };
-    let parts = configurations(arguments.servers);
+    let configurations = configurations(arguments.servers);
     let script = match &arguments.what {
         None => {
-            Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() }
+            let head = configurations[default_configuration(&workspace)].head.clone();
+            Script { head, steps: Vec::new() }
         }
         Some(name) => load_script(&program, name, arguments.seed, &workspace.root)?,
     };
@@ -101,10 +105,10 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         None => json!([]),
         Some(file) => read_questions(file)?,
     };
-    let session = Session::new(parts, questions)?;
+    let session = Session::new(configurations, questions)?;
 
     if let Some(file) = &arguments.export {
-        let page = page(&session.data(&program, &script, None)?, false);
+        let page = page(&session.data(&program, &script, None)?, PageMode::Exported);
         std::fs::write(file, page).map_err(|error| {
             CliError::usage(format!("cannot write {}: {error}", file.display()))
         })?;
@@ -112,7 +116,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    // Reports errors in the script here instead of in the browser.
+    // Play the script once, so that its errors are reported here instead of in the browser.
     session.data(&program, &script, None)?;
     let server = HttpServer::open(arguments.port)?;
     let current_build = Mutex::new(CurrentBuild { program, number: 0, error: None });
@@ -178,22 +182,11 @@ fn announce(server: &HttpServer, arguments: &StepArguments) {
     }
 }
 
-/// Returns the initial configurations that a session can start with: a name, and the script lines
-/// that describe the cluster.
-fn configurations(servers: u8) -> Vec<(&'static str, String)> {
-    let server_names =
-        |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
-    // The configuration that a lab 4B script attacks.
-    let attack_setup = |servers, voters, mode| {
-        let names = server_names(servers);
-        format!(
-            "servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}",
-            server_names(voters)
-        )
-    };
+/// Returns the configurations that a session can start with. Those of lab 2 have this many servers.
+fn configurations(servers: u8) -> Vec<Configuration> {
     let names = server_names(servers);
     let base = format!("servers {names}\nreal {names}\ninvariants");
-    vec![
+    let heads = [
         ("elections (lab 2A)", base.clone()),
         ("logs (lab 2B)", format!("{base}\nreplicate")),
         ("logs and disks (lab 2C, 2D)", format!("{base}\nreplicate\ndurable")),
@@ -202,10 +195,23 @@ fn configurations(servers: u8) -> Vec<(&'static str, String)> {
             "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\ninvariants\nreplicate"
                 .to_owned(),
         ),
-        ("4B: no joint configuration", attack_setup(5, 5, "unsafe-no-joint")),
-        ("4B: no committed no-op first", attack_setup(7, 6, "unsafe-no-noop-barrier")),
-        ("4B: new members vote immediately", attack_setup(7, 5, "unsafe-early-vote")),
-    ]
+        ("4B: no joint configuration", attack_head(5, 5, "unsafe-no-joint")),
+        ("4B: no committed no-op first", attack_head(7, 6, "unsafe-no-noop-barrier")),
+        ("4B: new members vote immediately", attack_head(7, 5, "unsafe-early-vote")),
+    ];
+    heads.into_iter().map(|(name, head)| Configuration { name, head }).collect()
+}
+
+/// Returns the script lines for a cluster that a lab 4B script attacks.
+fn attack_head(servers: u8, voters: u8, mode: &str) -> String {
+    let names = server_names(servers);
+    let voters = server_names(voters);
+    format!("servers {names}\nreal {names}\nvoters {voters}\nreplicate\nmode {mode}")
+}
+
+/// Returns `s1 s2 …`.
+fn server_names(count: u8) -> String {
+    (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the index of the configuration for the student's current part. Later configurations
@@ -306,11 +312,20 @@ fn read(name: &str, root: &Path) -> Result<Script, CliError> {
     Script::parse(&text).map_err(|error| CliError::usage(format!("{name}: {error}")))
 }
 
-/// Renders the page with this data. An exported page sends no requests.
-fn page(data: &str, is_live: bool) -> String {
+#[derive(PartialEq, Eq)]
+enum PageMode {
+    /// The page sends the user's steps to this program.
+    Live,
+    /// The page is a standalone file, and sends no requests.
+    Exported,
+}
+
+/// Renders the page with this data.
+fn page(data: &str, mode: PageMode) -> String {
     let style = format!("{THEME_CSS}{STYLE}");
     let script = SCRIPTS.concat();
-    let parts = Parts { markup: MARKUP, style: &style, script: &script, asks: is_live };
+    let parts =
+        Parts { markup: MARKUP, style: &style, script: &script, asks: mode == PageMode::Live };
     parts.with("Your Raft servers, step by step", data)
 }
 
@@ -318,6 +333,7 @@ fn page(data: &str, is_live: bool) -> String {
 struct PlayRequest {
     #[serde(flatten)]
     script: Script,
+    /// The number of moments that the page has already.
     #[serde(default)]
     known: usize,
 }
@@ -330,6 +346,7 @@ struct SaveRequest {
 }
 
 impl Shared {
+    /// Returns the current test program, and the number of its build.
     fn program(&self) -> (Binary, u64) {
         let code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
         (code.program.clone(), code.number)
@@ -345,12 +362,12 @@ impl Shared {
         match (request.method.as_str(), request.path.as_str()) {
             ("GET", "") => {
                 let data = self.session.data(&program, initial_script, Some(number))?;
-                Ok(Response::html(page(&data, true)))
+                Ok(Response::html(page(&data, PageMode::Live)))
             }
             ("GET", "export") => {
                 let script = self.session.last_script();
                 let data = self.session.data(&program, &script, None)?;
-                Ok(Response::html(page(&data, false)))
+                Ok(Response::html(page(&data, PageMode::Exported)))
             }
             ("GET", "trace") => self.session.trace().map(Response::html),
             ("GET", path) if path.starts_with("code?seen=") => {
@@ -387,7 +404,8 @@ impl Shared {
     fn rebuild_after_edits(&self) {
         let mut sources = Sources::scan(&self.workspace.root);
         // Any of the program's tests identifies its package.
-        let listed = self.program().0.list().unwrap_or_default();
+        let (program, _) = self.program();
+        let listed = program.list().unwrap_or_default();
         let tests: Vec<String> = listed.into_iter().take(1).map(|scenario| scenario.name).collect();
         loop {
             std::thread::sleep(Duration::from_millis(300));

@@ -70,6 +70,15 @@ impl Script {
     }
 }
 
+/// A cluster that a session can start with.
+#[derive(Serialize)]
+pub(super) struct Configuration {
+    /// The name that the page shows.
+    pub(super) name: &'static str,
+    /// See [`Script::head`].
+    pub(super) head: String,
+}
+
 /// The result of playing a script.
 pub(super) struct PlayResult {
     /// The servers and messages after each step that the page has not seen yet, as JSON.
@@ -119,7 +128,7 @@ struct Witness {
 /// The temporary files and the state of a session.
 pub(super) struct Session {
     folder: TempDir,
-    parts: Vec<(&'static str, String)>,
+    configurations: Vec<Configuration>,
     /// The questions to ask, as JSON for the page.
     questions: Value,
     /// The most recently played script.
@@ -128,12 +137,12 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(
-        parts: Vec<(&'static str, String)>,
+        configurations: Vec<Configuration>,
         questions: Value,
     ) -> Result<Session, CliError> {
         let folder =
             TempDir::with_prefix("raftlab-").context("cannot create a temporary directory")?;
-        Ok(Session { folder, parts, questions, last_script: Mutex::default() })
+        Ok(Session { folder, configurations, questions, last_script: Mutex::default() })
     }
 
     pub(super) fn last_script(&self) -> Script {
@@ -148,11 +157,14 @@ impl Session {
         build: Option<u64>,
     ) -> Result<String, CliError> {
         let result = self.play(program, script, 0)?;
-        let parts: Vec<Value> =
-            self.parts.iter().map(|(name, head)| json!({ "name": name, "head": head })).collect();
         Ok(result.json(&json!({
-            "live": build.is_some(), "build": build.unwrap_or(0), "title": "What happened, step by step",
-            "head": script.head, "steps": script.steps, "parts": parts, "questions": self.questions,
+            "live": build.is_some(),
+            "build": build.unwrap_or(0),
+            "title": "What happened, step by step",
+            "head": script.head,
+            "steps": script.steps,
+            "parts": self.configurations,
+            "questions": self.questions,
         })))
     }
 

@@ -44,8 +44,8 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
     })
 }
 
-/// Plays the steps, prints what the last one did, and returns whether it passed.
-fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliError> {
+/// Plays the steps, prints what the last one did, and returns the verdict.
+fn show(program: &Binary, steps: &[String], script: &Path) -> Result<RunVerdict, CliError> {
     let text: String = std::iter::once(HEADER)
         .chain(steps.iter().map(String::as_str))
         .map(|line| format!("{line}\n"))
@@ -59,7 +59,7 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
     let run = program.play(script, Some(&trace))?;
     if run.verdict != RunVerdict::Pass {
         println!("{}", run.report.unwrap_or_default().trim_end());
-        return Ok(false);
+        return Ok(run.verdict);
     }
 
     let file = BufReader::new(std::fs::File::open(&trace).map_err(file_error)?);
@@ -68,7 +68,7 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
     let records: Vec<Record> =
         std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
     print_last_step(&records);
-    Ok(true)
+    Ok(RunVerdict::Pass)
 }
 
 /// Prints the effects of the last step, the state of each group, and the step's own output.
@@ -111,12 +111,15 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
     );
     println!("The steps are saved in {}.", script.display());
     show(&program, &steps, &script)?;
+
     let mut input = std::io::stdin().lock().lines();
     loop {
         print!("> ");
         let _ = std::io::stdout().flush();
         let Some(Ok(line)) = input.next() else { return Ok(ExitCode::SUCCESS) };
-        let before = steps.clone();
+
+        // Change the steps or the program, and play the whole script again.
+        let previous_steps = steps.clone();
         match line.trim() {
             "" => continue,
             "quit" | "exit" => return Ok(ExitCode::SUCCESS),
@@ -134,14 +137,15 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
             step => steps.push(step.to_owned()),
         }
         match show(&program, &steps, &script) {
-            Ok(true) => {}
-            Ok(false) => {
+            Ok(RunVerdict::Pass) => {}
+            Ok(_) => {
                 println!(
                     "\nType `undo` to take back this step, or fix your code and type `reload`."
                 )
             }
             Err(error) => {
-                // The message for an invalid step ends with the list of steps.
+                // Print the error and drop the step. `help` is just an invalid step, whose message
+                // ends with the list of steps.
                 let error = error.to_string();
                 let prefix = if line.trim() == "help" { "The steps" } else { "invalid step" };
                 println!("{}", &error[error.find(prefix).unwrap_or(0)..]);
@@ -149,7 +153,7 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
                     "  undo, reload, quit                    take back a step; rebuild your code; \
                      end the session"
                 );
-                steps = before;
+                steps = previous_steps;
             }
         }
     }

@@ -38,6 +38,7 @@ pub(super) fn build(
     let (mut files, held) = graded::split_held(&tree.graded);
     let mut compile_errors: BTreeMap<String, CompileError> = BTreeMap::new();
     loop {
+        // Combine the kit with the remaining graded files, and with stubs for the others.
         let mut sources = kit.clone();
         for path in tree.list.all().flat_map(|part| &part.files) {
             let problem = compile_errors.get(path).map(|error| &error.full).or(held.get(path));
@@ -52,6 +53,7 @@ pub(super) fn build(
             return Ok(Built { suites, held, compile_errors });
         }
 
+        // Drop the files that are to blame, and try again.
         let errors = compile::errors(&messages);
         let culprits = compile::culprits(&tree.list, &files, &errors, |path| tree.original(path));
         if errors.is_empty() || culprits.is_empty() {
@@ -99,21 +101,19 @@ fn prepare(
     mut sources: Files,
     parts: &[String],
 ) -> Result<Command, CliError> {
-    // The compiler ignores line endings, but does not accept every encoding that the grader does.
-    let is_current = |path: &String, bytes: &Vec<u8>| {
-        tree.current.get(path).is_some_and(|current| {
-            current == bytes
-                || str::from_utf8(current).is_ok()
-                    && source_text::decode(current).0.as_bytes() == bytes
-        })
-    };
-    let differing = sources.iter().filter(|(path, bytes)| !is_current(path, bytes));
-    let differing: Vec<String> =
-        differing.map(|(path, _)| path).chain(&tree.added).cloned().collect();
+    // Build the student's own tree if it has exactly these sources.
+    let mut differing = Vec::new();
+    for (path, bytes) in &sources {
+        if !tree.current.get(path).is_some_and(|current| compiles_like(current, bytes)) {
+            differing.push(path.clone());
+        }
+    }
+    differing.extend(tree.added.iter().cloned());
     if differing.is_empty() {
         return cargo_test(workspace, parts, &[]);
     }
 
+    // Otherwise build a copy, which reuses the artifacts of the packages that do not differ.
     let root = sharing::copy_directory(&tree.root, "submit")?;
     sources.remove(CARGO_CONFIG);
     files::mirror(&sources, &root)?;
@@ -123,6 +123,16 @@ fn prepare(
     packages.copy_mtimes(&sources, &tree.root, &root)?;
     let copy = Workspace { root, target_directory: Some(targets::directory(&tree.root)) };
     cargo_test(&copy, parts, packages.arguments())
+}
+
+/// Returns whether the compiler reads a file in the tree as it reads `wanted`. It ignores line
+/// endings, but does not accept every encoding that the grader does.
+fn compiles_like(current: &[u8], wanted: &[u8]) -> bool {
+    if current == wanted {
+        return true;
+    }
+    let (text, _) = source_text::decode(current);
+    str::from_utf8(current).is_ok() && text.as_bytes() == wanted
 }
 
 fn cargo_test(

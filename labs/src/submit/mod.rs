@@ -28,6 +28,8 @@ use std::process::ExitCode;
 /// The archive's default name. It is in the build directory, which git and the grader ignore, so an
 /// old archive is never graded in place of newer work.
 const ARCHIVE: &str = "submission.zip";
+/// The first fresh seed is chosen at random among this many after the usual ones.
+const FRESH_SEED_CHOICES: u64 = 1_000_000;
 
 /// Runs the command.
 pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
@@ -36,7 +38,7 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     let syllabus = Syllabus::load(&workspace.root).map_err(CliError::usage)?;
     let parts = select_parts(&tree, &syllabus, &arguments.parts)?;
 
-    // First, so that a student can hand in on time even if the tests cannot run.
+    // Write the archive first, so that a student can hand in on time even if the tests cannot run.
     let default_path = || targets::directory(&workspace.root).join(ARCHIVE);
     let path = arguments.out.clone().unwrap_or_else(default_path);
     let result = std::fs::create_dir_all(path.parent().unwrap_or(&path)).and_then(|()| {
@@ -44,7 +46,8 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
     });
     result.with_context(|| format!("cannot write {}", path.display())).map_err(CliError::usage)?;
 
-    let first_fresh = syllabus.seed_count() + RandomState::new().hash_one(()) % 1_000_000;
+    // Build and run the tests. An error is returned only after the messages below.
+    let first_fresh = syllabus.seed_count() + RandomState::new().hash_one(()) % FRESH_SEED_CHOICES;
     let fresh = first_fresh..first_fresh.saturating_add(arguments.fresh_seeds);
     let results_dir = workspace.results_directory();
     let outcome = build::build(&workspace, &tree, &parts)
@@ -53,6 +56,7 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
         println!("{}", report::render(results));
     }
 
+    // Warn about work that will not be graded, and say what to do with the archive.
     let held = graded::review_findings(&tree.graded).map(|finding| {
         format!("The grader will hold the tests that need this file for review: {finding}.")
     });
@@ -65,9 +69,10 @@ pub fn main(arguments: &SubmitArguments) -> Result<ExitCode, CliError> {
         Some(sentence) => println!("Nothing was uploaded. {sentence}"),
         None => println!("Nothing was uploaded: your instructor says where to hand it in."),
     }
+
     let results = outcome?;
     print!("{}", summary(&workspace.root, results.counted_failures()));
-    Ok(ExitCode::from(u8::from(!results.has_full_points())))
+    Ok(if results.has_full_points() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Returns the parts to test. By default, these are the grader's, and the optional ones that the
@@ -78,10 +83,12 @@ fn select_parts(
     prefixes: &[String],
 ) -> Result<Vec<String>, CliError> {
     let mut parts = tree.list.select_parts(prefixes)?;
-    for part in tree.list.parts.iter().filter(|_| prefixes.is_empty()) {
-        let is_started = part.files.iter().any(|path| tree.is_changed(path));
-        if (is_started || syllabus.parts.contains(&part.lab)) && !parts.contains(&part.lab) {
-            parts.push(part.lab.clone());
+    if prefixes.is_empty() {
+        for part in &tree.list.parts {
+            let is_started = part.files.iter().any(|path| tree.is_changed(path));
+            if (is_started || syllabus.parts.contains(&part.lab)) && !parts.contains(&part.lab) {
+                parts.push(part.lab.clone());
+            }
         }
     }
     parts.sort_by_key(|part| tree.list.position(part).ok());

@@ -4,7 +4,7 @@ use super::build::Built;
 use crate::error::CliError;
 use crate::points::{ScoredPart, Status, Test, TestResult};
 use crate::results::record;
-use crate::run::default_jobs;
+use crate::run::{Suite, default_jobs};
 use crate::student_files::StudentFiles;
 use crate::syllabus::{Syllabus, is_secret};
 use crate::table::Row;
@@ -18,14 +18,19 @@ use std::time::Duration;
 /// How long a program may run without a result. It is the grader's default.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Parts in course order, each with its results.
-type ResultsByPart = Vec<(String, Vec<TestResult>)>;
+/// The results of one part, with one entry per test in each list.
+struct PartResults {
+    name: String,
+    /// The results with the usual seeds.
+    usual: Vec<TestResult>,
+    /// The results with the usual and the fresh seeds together.
+    with_fresh: Vec<TestResult>,
+}
 
 /// The results of the tested parts.
 pub(super) struct Results {
-    usual: ResultsByPart,
-    /// The results of the usual and the fresh seeds together.
-    all: ResultsByPart,
+    /// In course order.
+    parts: Vec<PartResults>,
     /// The first failing run of each test.
     failures: Vec<RunLine>,
     pub(super) fresh_seeds: Range<u64>,
@@ -33,25 +38,29 @@ pub(super) struct Results {
 }
 
 impl Results {
-    /// Returns the scores with the usual seeds, and with the fresh ones in addition.
-    pub(super) fn scores(&self) -> [Vec<ScoredPart<'_>>; 2] {
-        [&self.usual, &self.all].map(|parts| {
-            self.syllabus.score(parts.iter().map(|(name, results)| (name.as_str(), &results[..])))
-        })
+    /// Returns the scores with the usual seeds.
+    pub(super) fn usual_scores(&self) -> Vec<ScoredPart<'_>> {
+        self.syllabus.score(self.parts.iter().map(|part| (&*part.name, &*part.usual)))
+    }
+
+    /// Returns the scores with the fresh seeds in addition.
+    pub(super) fn scores_with_fresh(&self) -> Vec<ScoredPart<'_>> {
+        self.syllabus.score(self.parts.iter().map(|part| (&*part.name, &*part.with_fresh)))
     }
 
     /// Returns the failures that cost points.
     pub(super) fn counted_failures(&self) -> Vec<&RunLine> {
-        let is_counted = |run: &&RunLine| {
-            let mut results = self.all.iter().flat_map(|(_, results)| results);
-            results.any(|result| result.test == run.scenario && result.counts())
-        };
-        self.failures.iter().filter(is_counted).collect()
+        self.failures.iter().filter(|run| self.is_counted(&run.scenario)).collect()
+    }
+
+    fn is_counted(&self, test: &str) -> bool {
+        let mut results = self.parts.iter().flat_map(|part| &part.with_fresh);
+        results.any(|result| result.test == test && result.counts())
     }
 
     pub(super) fn has_full_points(&self) -> bool {
-        let [_, all] = self.scores();
-        all.iter().map(ScoredPart::points).all(|score| score.points == score.max)
+        let scores = self.scores_with_fresh();
+        scores.iter().map(ScoredPart::points).all(|score| score.points == score.max)
     }
 }
 
@@ -66,53 +75,83 @@ pub(super) fn run(
 ) -> Result<Results, CliError> {
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let mut results = Results {
-        usual: Vec::new(),
-        all: Vec::new(),
-        failures: Vec::new(),
-        fresh_seeds,
-        syllabus: syllabus.clone(),
-    };
+
+    let tester = Tester { built, list, usual_seeds: 0..syllabus.seed_count(), fresh_seeds };
+    let mut all_results = Vec::new();
+    let mut failures = Vec::new();
     for part in parts {
         spinner.set_message(format!("testing {part}"));
-        let (mut usual, mut all) = (Vec::new(), Vec::new());
+        let mut results =
+            PartResults { name: part.clone(), usual: Vec::new(), with_fresh: Vec::new() };
         for suite in &built.suites {
-            let tests: Vec<&Listed> = suite
-                .scenarios
-                .iter()
-                .filter(|test| test.part == *part && !is_secret(test))
-                .collect();
-            let to_row = |test: &&Listed| Row { scenario: (*test).clone(), runs: Vec::new() };
-            let mut rows: Vec<Row> = tests.iter().map(to_row).collect();
-            let blocked = tests.iter().map(|test| blocked_result(built, list, &Test::from(*test)));
-            let first = match blocked.collect() {
-                Some(blocked) => blocked,
-                None => run_tests(&suite.binary, &tests, 0..syllabus.seed_count(), &mut rows)?,
-            };
-
-            let passed = tests.iter().zip(&first).filter(|(_, last)| last.status == Status::Passed);
-            let again: Vec<&Listed> =
-                passed.map(|(test, _)| *test).filter(|test| test.seeded).collect();
-            let second = run_tests(&suite.binary, &again, results.fresh_seeds.clone(), &mut rows)?;
-            let latest = |result: &TestResult| {
-                second.iter().find(|other| other.test == result.test).unwrap_or(result).clone()
-            };
-            all.extend(first.iter().map(latest));
-            usual.extend(first);
-
+            let rows = tester.test_part(suite, &mut results)?;
             record(results_dir, &suite.binary, &rows);
-            results.failures.extend(rows.iter().filter_map(|row| row.failures().next().cloned()));
+            failures.extend(rows.iter().filter_map(|row| row.failures().next().cloned()));
         }
-        syllabus.apply(&mut usual);
-        syllabus.apply(&mut all);
-        results.usual.push((part.clone(), usual));
-        results.all.push((part.clone(), all));
+        syllabus.apply(&mut results.usual);
+        syllabus.apply(&mut results.with_fresh);
+        all_results.push(results);
     }
+
     spinner.finish_and_clear();
-    Ok(results)
+    Ok(Results {
+        parts: all_results,
+        failures,
+        fresh_seeds: tester.fresh_seeds,
+        syllabus: syllabus.clone(),
+    })
 }
 
-/// Returns the result of a test that needs a file that is held or does not compile.
+/// What the tests of all parts share.
+struct Tester<'a> {
+    built: &'a Built,
+    list: &'a StudentFiles,
+    usual_seeds: Range<u64>,
+    fresh_seeds: Range<u64>,
+}
+
+impl Tester<'_> {
+    /// Runs a suite's public tests of one part. Adds their results to `part`, and returns the runs.
+    fn test_part(&self, suite: &Suite, part: &mut PartResults) -> Result<Vec<Row>, CliError> {
+        let mut tests = Vec::new();
+        let mut rows = Vec::new();
+        for test in &suite.scenarios {
+            if test.part == part.name && !is_secret(test) {
+                tests.push(test);
+                rows.push(Row { scenario: test.clone(), runs: Vec::new() });
+            }
+        }
+
+        // Run the usual seeds, unless the part needs a file that was not built. That blocks all of
+        // its tests or none.
+        let mut usual: Vec<TestResult> = tests
+            .iter()
+            .filter_map(|test| blocked_result(self.built, self.list, &Test::from(*test)))
+            .collect();
+        if usual.is_empty() {
+            usual = run_tests(&suite.binary, &tests, self.usual_seeds.clone(), &mut rows)?;
+        }
+
+        // Run the fresh seeds for the tests that have passed and depend on the seed.
+        let mut passed_tests = Vec::new();
+        for (test, result) in tests.iter().zip(&usual) {
+            if test.seeded && result.status == Status::Passed {
+                passed_tests.push(*test);
+            }
+        }
+        let fresh = run_tests(&suite.binary, &passed_tests, self.fresh_seeds.clone(), &mut rows)?;
+
+        // A test that did not run with the fresh seeds keeps its usual result.
+        for result in usual {
+            let fresh_result = fresh.iter().find(|other| other.test == result.test);
+            part.with_fresh.push(fresh_result.unwrap_or(&result).clone());
+            part.usual.push(result);
+        }
+        Ok(rows)
+    }
+}
+
+/// Returns the result of a test that needs a file that is held for review or does not compile.
 fn blocked_result(built: &Built, list: &StudentFiles, test: &Test) -> Option<TestResult> {
     match list.first_problem(&test.part, &built.held) {
         Some(reason) => Some(TestResult::not_passed(test, Status::NotGraded, reason)),
@@ -143,24 +182,32 @@ fn run_tests(
     let mut results = Vec::new();
     for listed in tests {
         let test = Test::from(*listed);
-        let not_graded = |reason: &str| TestResult::not_passed(&test, Status::NotGraded, reason);
-        let runs = lines.iter().filter(|line| line.scenario == test.name);
-        let failure = runs.clone().find(|line| line.verdict != RunVerdict::Pass);
-        match (failure.or(runs.clone().next_back()), &termination) {
-            (Some(line), _)
-                if line.verdict != RunVerdict::Pass || termination == Termination::Finished =>
-            {
-                results.push(TestResult::from_run(&test, line));
-                if let Some(row) = rows.iter_mut().find(|row| row.scenario.name == test.name) {
-                    row.runs.extend(runs.cloned());
-                }
+        let runs: Vec<&RunLine> = lines.iter().filter(|line| line.scenario == test.name).collect();
+
+        if let Some(run) = deciding_run(&runs, &termination) {
+            results.push(TestResult::from_run(&test, run));
+            if let Some(row) = rows.iter_mut().find(|row| row.scenario.name == test.name) {
+                row.runs.extend(runs.into_iter().cloned());
             }
-            _ if tests.len() > 1 => {
-                results.extend(run_tests(program, &[listed], seeds.clone(), rows)?)
-            }
-            (_, Termination::Crashed(message)) => results.push(not_graded(message)),
-            _ => results.push(not_graded("the test returned no result")),
+        } else if tests.len() > 1 {
+            // Run this test alone, because another one may have stopped the program.
+            results.extend(run_tests(program, &[listed], seeds.clone(), rows)?);
+        } else {
+            let reason = match &termination {
+                Termination::Crashed(message) => message,
+                Termination::Finished | Termination::Stopped => "the test returned no result",
+            };
+            results.push(TestResult::not_passed(&test, Status::NotGraded, reason));
         }
     }
     Ok(results)
+}
+
+/// Returns the run that decides a test: its first failure, or else its last run. Passing runs
+/// decide nothing unless the program has finished, because a missing seed might fail.
+fn deciding_run<'a>(runs: &[&'a RunLine], termination: &Termination) -> Option<&'a RunLine> {
+    if let Some(failure) = runs.iter().find(|run| run.verdict != RunVerdict::Pass) {
+        return Some(failure);
+    }
+    if *termination == Termination::Finished { runs.last().copied() } else { None }
 }

@@ -47,25 +47,33 @@ impl StarterTree {
         let record = KitRecord::parse(&record).map_err(|error| anyhow!("{path} {error}"))?;
         let current = files::read(root, record.files.keys().cloned())?;
 
-        // A file is not graded just because a student adds it to the list.
+        // Use the original list, so that a student cannot get a file graded by adding it.
         let original_list = find_original(root, &record, &current, student_files::PATH);
         let list = match original_list {
             Ok(Some(bytes)) => StudentFiles::parse(&source_text::decode(&bytes).0)?,
             // The archive must be written without git too. `with_original_kit` reports its error.
             Ok(None) | Err(_) => StudentFiles::load(root)?,
         };
-        let own: BTreeSet<&String> = list.all().flat_map(|part| &part.files).collect();
-        let graded = own.iter().filter_map(|path| {
-            let text = source_text::decode(current.get(*path)?).0;
-            (!text.trim().is_empty()).then(|| ((*path).clone(), text.into_bytes()))
-        });
-        let graded = graded.collect();
 
-        let is_source = |path: &str| path == student_files::PATH || graded::is_kit_source(path);
-        let edited = record.files.iter().filter(|(path, hash)| {
-            is_source(path) && !own.contains(path) && !has_hash(current.get(*path), hash)
-        });
-        let edited = edited.map(|(path, _)| path.clone()).collect();
+        // Decode the student's files, and leave out those that are missing or empty.
+        let own: BTreeSet<&String> = list.all().flat_map(|part| &part.files).collect();
+        let mut graded = Files::new();
+        for &path in &own {
+            let Some(bytes) = current.get(path) else { continue };
+            let (text, _) = source_text::decode(bytes);
+            if !text.trim().is_empty() {
+                graded.insert(path.clone(), text.into_bytes());
+            }
+        }
+
+        // Find the student's changes to the kit.
+        let mut edited = Vec::new();
+        for (path, hash) in &record.files {
+            let is_source = path == student_files::PATH || graded::is_kit_source(path);
+            if is_source && !own.contains(path) && !has_hash(current.get(path), hash) {
+                edited.push(path.clone());
+            }
+        }
         let added = added_sources(root, &own, &record);
         Ok(StarterTree { root: root.to_owned(), list, graded, edited, added, current, record })
     }
@@ -120,7 +128,8 @@ impl StarterTree {
     }
 }
 
-/// Line endings do not count, because git and editors convert them.
+/// Returns whether a file has this hash. Line endings do not count, because git and editors convert
+/// them.
 fn has_hash(bytes: Option<&Vec<u8>>, hash: &str) -> bool {
     bytes.is_some_and(|bytes| {
         kit_record::hash(bytes) == hash
@@ -128,6 +137,7 @@ fn has_hash(bytes: Option<&Vec<u8>>, hash: &str) -> bool {
     })
 }
 
+/// Returns the version of a file that has the recorded hash, from the tree or else from git.
 fn find_original(
     root: &Path,
     record: &KitRecord,
@@ -178,7 +188,10 @@ fn added_sources(root: &Path, graded: &BTreeSet<&String>, record: &KitRecord) ->
     for folder in crates {
         let sources = files::paths_below(&root.join(folder).join("src")).unwrap_or_default();
         added.extend(sources.into_iter().map(|path| format!("{folder}/src/{path}")));
-        added.extend(Some(format!("{folder}/build.rs")).filter(|path| root.join(path).is_file()));
+        let build_script = format!("{folder}/build.rs");
+        if root.join(&build_script).is_file() {
+            added.push(build_script);
+        }
     }
     added.retain(|path| path.ends_with(".rs") && !record.files.contains_key(path));
     added.sort();

@@ -123,12 +123,11 @@ fn read_lines(stream: Option<ChildStdout>) -> Receiver<String> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
         for line in stream.into_iter().flat_map(|stream| BufReader::new(stream).split(b'\n')) {
-            let line = line.map(|line| String::from_utf8_lossy(&line).into_owned());
-            if line.is_ok_and(|line| sender.send(line).is_ok()) {
-                continue;
+            let Ok(line) = line else { return };
+            // Stop if the receiver has been dropped.
+            if sender.send(String::from_utf8_lossy(&line).into_owned()).is_err() {
+                return;
             }
-            // The stream has ended, or the receiver has been dropped.
-            return;
         }
     });
     receiver
@@ -278,7 +277,14 @@ impl Binary {
         timeout: Option<Duration>,
         mut on_result: impl FnMut(RunLine),
     ) -> Result<Termination, CliError> {
-        self.run_while(request, timeout, |line| line.map(&mut on_result).is_some())
+        self.run_while(request, timeout, |line| match line {
+            Some(line) => {
+                on_result(line);
+                true
+            }
+            // The timeout has elapsed.
+            None => false,
+        })
     }
 
     /// Executes the requested runs until `on_result` returns false. `on_result` receives each
@@ -311,8 +317,13 @@ impl Binary {
             let line = match line {
                 Ok(line) => line,
                 Err(RecvTimeoutError::Disconnected) => break,
-                Err(RecvTimeoutError::Timeout) if on_result(None) => continue,
-                Err(RecvTimeoutError::Timeout) => return Ok(stop(child)),
+                Err(RecvTimeoutError::Timeout) => {
+                    let should_continue = on_result(None);
+                    if !should_continue {
+                        return Ok(stop(child));
+                    }
+                    continue;
+                }
             };
 
             let (printed, message) = split(&line);
@@ -398,8 +409,8 @@ impl Binary {
         mut on_message: impl FnMut(Line),
     ) -> Result<ExitStatus, CliError> {
         self.lines(&mut command, |line| {
-            if let Some(line) = split(line).1 {
-                on_message(line);
+            if let (_, Some(message)) = split(line) {
+                on_message(message);
             }
         })
     }

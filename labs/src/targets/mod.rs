@@ -56,7 +56,9 @@ impl Workspace {
         command.args(["locate-project", "--workspace", "--message-format", "plain"]);
         let output = command.output().map_err(cargo::spawn_error)?;
         let manifest = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
-        if let (true, Some(root)) = (output.status.success(), manifest.parent()) {
+        if output.status.success()
+            && let Some(root) = manifest.parent()
+        {
             return Ok(Workspace { root: root.to_owned(), target_directory: None });
         }
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -212,14 +214,20 @@ impl Workspace {
         packages.retain(|package| package.targets.iter().any(|target| target.is_test(TARGET)));
         let mut names: Vec<String> = packages.into_iter().map(|package| package.name).collect();
         names.sort();
-        let owners: Vec<Vec<String>> =
-            tests.iter().map(|test| packages_with_part(&self.root, test)).collect();
-        let is_found = |owners: &Vec<String>| {
-            !owners.is_empty() && owners.iter().all(|owner| names.contains(owner))
-        };
-        if !tests.is_empty() && owners.iter().all(is_found) {
-            names.retain(|name| owners.iter().any(|owners| owners.contains(name)));
+        if tests.is_empty() {
+            return Ok(names);
         }
+
+        // Keep only the packages whose sources mention one of the tests.
+        let mut all_owners = Vec::new();
+        for test in tests {
+            let owners = packages_with_part(&self.root, test);
+            if owners.is_empty() || owners.iter().any(|owner| !names.contains(owner)) {
+                return Ok(names);
+            }
+            all_owners.extend(owners);
+        }
+        names.retain(|name| all_owners.contains(name));
         Ok(names)
     }
 }

@@ -142,26 +142,34 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
     let paths: Vec<&str> = plan.changes.keys().map(String::as_str).collect();
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
-    let stage =
-        || git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
-    let commit_result = write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))
-        .and_then(|()| stage())
-        .and_then(|_| {
-            let pathspec_args = ["--pathspec-from-file=-", "--pathspec-file-nul"];
-            let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE, "--only"];
-            git.run_with_paths(&[&commit[..], &pathspec_args[..]].concat(), &paths)
-        });
-    let Err(error) = commit_result else { return Ok(()) };
-    let rollback = write(root, plan.changes.keys().map(|path| (path, current.get(path))))
-        .and_then(|()| stage());
+    let Err(error) = try_commit(root, &git, plan, &paths) else { return Ok(()) };
+
+    // Restore the previous contents, both in the tree and in git's index.
+    let previous_files = plan.changes.keys().map(|path| (path, current.get(path)));
+    let rollback = write(root, previous_files).and_then(|()| stage(&git, &paths));
     Err(CliError::failed(match rollback {
-        Ok(_) => format!("nothing was changed: {error:#}"),
+        Ok(()) => format!("nothing was changed: {error:#}"),
         Err(undo_error) => {
             format!(
                 "{error:#}. The changes could not be undone ({undo_error:#}): run `git restore .`"
             )
         }
     }))
+}
+
+/// Writes, stages and commits the changes at `paths`, and stops at the first error.
+fn try_commit(root: &Path, git: &Git, plan: &Plan, paths: &[&str]) -> anyhow::Result<()> {
+    write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))?;
+    stage(git, paths)?;
+    let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE, "--only"];
+    let pathspec = ["--pathspec-from-file=-", "--pathspec-file-nul"];
+    git.run_with_paths(&[&commit[..], &pathspec[..]].concat(), paths)?;
+    Ok(())
+}
+
+fn stage(git: &Git, paths: &[&str]) -> anyhow::Result<()> {
+    git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], paths)?;
+    Ok(())
 }
 
 /// Writes each file, or deletes it if it has no contents.
@@ -172,18 +180,23 @@ fn write<'a>(
     for (path, text) in files {
         match text {
             Some(text) => files::write(&Files::from([(path.clone(), text.clone())]), root)?,
-            None => {
-                let path = root.join(path);
-                if let Err(error) = std::fs::remove_file(&path)
-                    && error.kind() != std::io::ErrorKind::NotFound
-                {
-                    bail!("cannot delete {}: {error}", path.display());
-                }
-                // Also removes folders that are now empty. The loop ends at the first non-empty
-                // folder, which cannot be removed.
-                let mut folders = path.ancestors().skip(1);
-                while folders.next().is_some_and(|folder| std::fs::remove_dir(folder).is_ok()) {}
-            }
+            None => delete(&root.join(path))?,
+        }
+    }
+    Ok(())
+}
+
+/// Deletes a file if it exists, and the folders that are then empty.
+fn delete(path: &Path) -> anyhow::Result<()> {
+    if let Err(error) = std::fs::remove_file(path)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        bail!("cannot delete {}: {error}", path.display());
+    }
+    // Stop at the first folder that is not empty, and so cannot be removed.
+    for folder in path.ancestors().skip(1) {
+        if std::fs::remove_dir(folder).is_err() {
+            break;
         }
     }
     Ok(())

@@ -80,6 +80,23 @@ enum Decision {
     Write,
     /// The file is replaced with the new starter's version, even though the student has edited it.
     Overwrite,
+    /// The student's file is replaced with the released solution, on request.
+    AdoptSolution,
+}
+
+/// What the decision for each file is based on.
+struct Upgrade<'a> {
+    local: &'a Starter,
+    new: &'a Starter,
+    /// The record of the new starter's actual files, which may have been edited since it was
+    /// created.
+    record: KitRecord,
+    /// The files that students own in the old or the new kit.
+    student_files: BTreeSet<&'a str>,
+    /// The files of the parts whose solution the student has requested.
+    requested_files: BTreeSet<&'a str>,
+    /// The files of the parts whose solution the new starter releases.
+    solution_files: BTreeSet<&'a str>,
 }
 
 /// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the
@@ -89,42 +106,23 @@ enum Decision {
 /// Returns an error if the solution of a requested part is not released.
 pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Result<Plan> {
     check_released(new, requested)?;
-    let requested_files = new.files_of(|lab| requested.contains(lab));
     let new_solutions: Vec<&String> =
         new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
-    // Solutions are installed only on request, even in files that were never edited.
-    let solution_files = new.files_of(|lab| new_solutions.contains(&lab));
-    let student_files: BTreeSet<&str> =
-        new.list.files().into_iter().chain(local.list.files()).collect();
-    // Computed from the current files, because the starter may have been edited after it was
-    // created.
-    let record = KitRecord::from_files(&new.files, new.record.solved.clone());
+    let upgrade = Upgrade {
+        local,
+        new,
+        record: KitRecord::from_files(&new.files, new.record.solved.clone()),
+        student_files: new.list.files().into_iter().chain(local.list.files()).collect(),
+        requested_files: new.files_of(|lab| requested.contains(lab)),
+        solution_files: new.files_of(|lab| new_solutions.contains(&lab)),
+    };
+
+    // Decide on every file of the tree, the old kit and the new kit.
     let mut plan = Plan::default();
     let paths: BTreeSet<&String> =
         local.files.keys().chain(new.files.keys()).chain(local.record.files.keys()).collect();
     for path in paths.into_iter().filter(|path| *path != kit_record::PATH) {
-        let current = local.files.get(path);
-        let incoming = new.files.get(path);
-        let old_hash = local.record.files.get(path);
-        let new_hash = record.files.get(path);
-        let is_edited = current.map(|bytes| kit_record::hash(bytes)).as_ref() != old_hash;
-        // Without its manifest, the student's files would make the workspace invalid.
-        let is_dropped_lab = project_of_file(path).is_some_and(|name| {
-            local.list.projects().contains(name) && !new.list.projects().contains(name)
-        });
-        let decision = if current == incoming || (is_dropped_lab && incoming.is_none()) {
-            Decision::Keep
-        } else if requested_files.contains(path.as_str()) {
-            plan.adopted_solutions.push(path.clone());
-            Decision::Write
-        } else if student_files.contains(path.as_str()) {
-            let is_replaceable =
-                current.is_none() || !(is_edited || solution_files.contains(path.as_str()));
-            if is_replaceable && incoming.is_some() { Decision::Write } else { Decision::Keep }
-        } else {
-            decide_for_kit(path, old_hash, new_hash, is_edited && current.is_some())
-        };
-        match decision {
+        match upgrade.decide(path) {
             Decision::Keep => continue,
             Decision::KeepEdited => {
                 plan.kept_edits.push(path.clone());
@@ -132,12 +130,16 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
             }
             Decision::Write => {}
             Decision::Overwrite => plan.replaced_files.push(path.clone()),
+            Decision::AdoptSolution => plan.adopted_solutions.push(path.clone()),
         }
-        plan.changes.insert(path.clone(), incoming.cloned());
+        plan.changes.insert(path.clone(), new.files.get(path).cloned());
     }
-    if local.record != record {
-        plan.changes.insert(kit_record::PATH.to_owned(), Some(record.to_text().into_bytes()));
+    if local.record != upgrade.record {
+        let text = upgrade.record.to_text();
+        plan.changes.insert(kit_record::PATH.to_owned(), Some(text.into_bytes()));
     }
+
+    // Add the notes for the student.
     let is_new = |lab: &String| local.list.parts.iter().all(|part| part.lab != *lab);
     plan.parts = new.list.parts.iter().map(|part| part.lab.clone()).filter(is_new).collect();
     plan.solutions =
@@ -146,23 +148,72 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
     Ok(plan)
 }
 
-/// Decides what to do with a kit file that differs from the new kit. `old` and `new` are its hashes
-/// in the old and the new kit.
-fn decide_for_kit(
-    path: &str,
-    old: Option<&String>,
-    new: Option<&String>,
-    is_edited: bool,
-) -> Decision {
-    match (old, new) {
-        _ if path.starts_with(kit_record::VENDOR_DIR) => Decision::Write,
-        // The file has never been part of a kit, so it is the student's own.
-        (None, None) => Decision::Keep,
-        _ if path == LOCK_FILE && old == new => Decision::Keep,
-        _ if path == LOCK_FILE => Decision::Write,
-        _ if old == new => Decision::KeepEdited,
-        _ if is_edited => Decision::Overwrite,
-        _ => Decision::Write,
+impl Upgrade<'_> {
+    fn decide(&self, path: &str) -> Decision {
+        let current = self.local.files.get(path);
+        let incoming = self.new.files.get(path);
+        if current == incoming {
+            return Decision::Keep;
+        }
+
+        // Keep all files of a lab that the new starter drops. Without its manifest, the student's
+        // files would make the workspace invalid.
+        if incoming.is_none() && self.is_in_dropped_lab(path) {
+            return Decision::Keep;
+        }
+        if self.requested_files.contains(path) {
+            return Decision::AdoptSolution;
+        }
+        if !self.student_files.contains(path) {
+            return self.decide_for_kit(path);
+        }
+
+        // Write a student's file only if it is missing or unedited. Solutions are installed only on
+        // request, even in files that were never edited.
+        let is_protected = self.is_edited(path) || self.solution_files.contains(path);
+        if incoming.is_none() || (current.is_some() && is_protected) {
+            return Decision::Keep;
+        }
+        Decision::Write
+    }
+
+    /// Decides what to do with a kit file that differs from the new kit.
+    fn decide_for_kit(&self, path: &str) -> Decision {
+        if path.starts_with(kit_record::VENDOR_DIR) {
+            return Decision::Write;
+        }
+
+        // A file that has never been part of a kit is the student's own.
+        let old_hash = self.local.record.files.get(path);
+        let new_hash = self.record.files.get(path);
+        if old_hash.is_none() && new_hash.is_none() {
+            return Decision::Keep;
+        }
+
+        // Cargo edits the lock file, so the student is not told about changes to it.
+        if path == LOCK_FILE {
+            return if old_hash == new_hash { Decision::Keep } else { Decision::Write };
+        }
+
+        if old_hash == new_hash {
+            Decision::KeepEdited
+        } else if self.is_edited(path) {
+            Decision::Overwrite
+        } else {
+            Decision::Write
+        }
+    }
+
+    /// Returns whether the tree has this file, but not as it was handed out.
+    fn is_edited(&self, path: &str) -> bool {
+        let Some(bytes) = self.local.files.get(path) else { return false };
+        self.local.record.files.get(path) != Some(&kit_record::hash(bytes))
+    }
+
+    fn is_in_dropped_lab(&self, path: &str) -> bool {
+        project_of_file(path).is_some_and(|name| {
+            self.local.list.projects().contains(name) && !self.new.list.projects().contains(name)
+        })
     }
 }
 
@@ -186,19 +237,19 @@ fn find_missing_items(
     new: &Starter,
     plan: &Plan,
 ) -> BTreeMap<String, Vec<String>> {
-    let interface_of = |files: &Files, path: &str| {
-        files
-            .get(path)
-            .and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
-    };
-    let unchanged_files =
-        new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
-    let entries = unchanged_files.filter_map(|path| {
-        let missing = signatures::missing(
-            &interface_of(&new.files, path)?,
-            &interface_of(&local.files, path)?,
-        );
-        (!missing.is_empty()).then(|| (path.to_owned(), missing))
-    });
-    entries.collect()
+    let mut missing_items = BTreeMap::new();
+    for path in new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path)) {
+        let Some(required) = interface_of(new, path) else { continue };
+        let Some(actual) = interface_of(local, path) else { continue };
+        let messages = signatures::missing(&required, &actual);
+        if !messages.is_empty() {
+            missing_items.insert(path.to_owned(), messages);
+        }
+    }
+    missing_items
+}
+
+/// Returns the interface of a file, or `None` if it is missing or not valid Rust.
+fn interface_of(starter: &Starter, path: &str) -> Option<signatures::Interface> {
+    signatures::interface(&String::from_utf8_lossy(starter.files.get(path)?)).ok()
 }

@@ -54,19 +54,20 @@ impl Changes {
 
     /// Describes the changes, one sentence per line, or says that nothing changed.
     pub fn describe(&self) -> String {
-        let lines = [
+        let kinds = [
             (&self.failing, "now fails", "now fail"),
             (&self.passing, "now passes", "now pass"),
             (&self.other_cause, "fails for a different reason", "fail for a different reason"),
             (&self.progressed, "gets further, but still fails", "get further, but still fail"),
         ];
-        let lines = lines.into_iter().filter(|(names, ..)| !names.is_empty()).map(
-            |(names, singular, plural)| {
+        let mut lines = Vec::new();
+        for (names, singular, plural) in kinds {
+            if !names.is_empty() {
                 let verb = if names.len() == 1 { singular } else { plural };
-                format!("{} {verb}: {}", names.len(), list(names.iter().map(String::as_str)))
-            },
-        );
-        let mut lines: Vec<String> = lines.collect();
+                let listed = list(names.iter().map(String::as_str));
+                lines.push(format!("{} {verb}: {listed}", names.len()));
+            }
+        }
         if lines.is_empty() {
             lines.push("No change: the same tests pass and fail as before.".to_owned());
         }

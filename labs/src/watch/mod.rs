@@ -61,7 +61,8 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let results = previous_results(&course);
     let mut watch = Watch { workspace, filters, sources, results, last_report: None };
     loop {
-        if watch.build_and_run()? {
+        let has_finished = watch.build_and_run()?;
+        if has_finished {
             eprintln!("\nWaiting for you to save a file.");
             while !watch.sources.have_changed() {
                 std::thread::sleep(sources::POLL_INTERVAL);
@@ -164,6 +165,8 @@ impl Watch {
             rows_with_runs.map(|row| (row.scenario.name.clone(), result_of(row))).collect();
         let changes = Changes::between(&self.results, &results);
         let passed = results.values().filter(|result| **result == TestResult::Passed).count();
+
+        // Print the changes, if there are earlier results to compare with.
         let is_first_run = !results.keys().any(|name| self.results.contains_key(name));
         let differences = if is_first_run { String::new() } else { changes.describe() };
         println!(
@@ -171,6 +174,8 @@ impl Watch {
             self.filters.join(" and "),
             rows.len()
         );
+
+        // Print the first failure in the book's order, or what to do next.
         let failures = failures(&self.workspace.root, rows);
         match failures.first() {
             Some(failure) => self.print_failure(failure),
@@ -222,7 +227,10 @@ impl Awaited {
         if row != self.row {
             *self = Awaited { row, since: Some(Instant::now()) };
         }
-        self.since.take_if(|since| since.elapsed() >= SLOW_TEST)?;
+        if self.since?.elapsed() < SLOW_TEST {
+            return None;
+        }
+        self.since = None;
         Some(&rows[row].scenario.name)
     }
 }

@@ -5,6 +5,7 @@
 //! system events, because they are not delivered in all of these setups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -64,6 +65,11 @@ impl Sources {
     }
 }
 
+fn is_source_extension(extension: &OsStr) -> bool {
+    EXTENSIONS.iter().any(|known| extension == *known)
+}
+
+/// Returns the current state of the sources under `root`.
 fn stamps(root: &Path) -> Stamps {
     let mut stamps = Stamps::new();
     let mut folders = vec![root.to_owned()];
@@ -72,25 +78,20 @@ fn stamps(root: &Path) -> Stamps {
             let path = entry.path();
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            let is_source = |extension: &str| EXTENSIONS.contains(&extension);
+            let is_source = path.extension().is_some_and(is_source_extension);
             if name.starts_with('.') || IGNORED_DIRS.contains(&&*name) {
                 continue;
             }
             // Symbolic links to folders are not followed, because they may form a loop.
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
-            } else if path
-                .extension()
-                .and_then(|extension| extension.to_str())
-                .is_some_and(is_source)
-                && let Ok(file) = std::fs::metadata(&path)
-            {
+            } else if is_source && let Ok(file) = std::fs::metadata(&path) {
                 stamps.insert(path, (file.modified().ok(), file.len()));
             }
         }
     }
 
-    // The kit cannot build a core in another language, so it waits for the program itself.
+    // Also watch the files that an external core's command names, since the kit cannot build it.
     for word in scenario::external::command().unwrap_or_default().split_whitespace() {
         let path = root.join(word.trim_matches(['\'', '"']));
         if let Ok(file) = std::fs::metadata(&path)
