@@ -22,18 +22,48 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The results of a scenario in both modes.
 struct Comparison {
+    /// The run in one process.
     together: RunLine,
+    /// The run with a process for each server and client, if it reported a result.
     apart: Option<RunLine>,
+}
+
+/// Counts the compared runs, and those that differ.
+#[derive(Default)]
+struct Totals {
+    runs: usize,
+    different_verdicts: usize,
+    /// Runs with the same verdict in both modes, but different traces.
+    different_traces: usize,
+}
+
+impl Totals {
+    /// Counts a run of the mutant or variant `id`, and prints how the two modes differ.
+    fn add(&mut self, id: &str, Comparison { together, apart }: Comparison) {
+        self.runs += 1;
+        let name = format!("{id}: {} {}", together.scenario, together.seed);
+        let verdict = apart.as_ref().map(|line| line.verdict);
+        if verdict != Some(together.verdict) {
+            self.different_verdicts += 1;
+            println!("{name}: {:?} in one process, but {verdict:?} apart", together.verdict);
+        } else if apart.is_some_and(|apart| apart.hash != together.hash) {
+            self.different_traces += 1;
+            println!("{name}: the same verdict, but another trace");
+        }
+    }
 }
 
 /// Runs the command.
 pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
-    let (mutants, variants) = (corpus::mutants(&course.files)?, corpus::variants(&course.files)?);
-    let changes = mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change));
-    let changes = changes.filter(|(_, package, _)| *package != corpus::DEFAULT_PACKAGE).collect();
-    let changes: &Vec<Change<'_>> =
-        &corpus::select(changes, |(id, ..)| id, &arguments.only, "mutant or variant")?;
+    let mutants = corpus::mutants(&course.files)?;
+    let variants = corpus::variants(&course.files)?;
+    let mut changes: Vec<Change<'_>> =
+        mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change)).collect();
+    changes.retain(|(_, package, _)| *package != corpus::DEFAULT_PACKAGE);
+    let changes = &corpus::select(changes, |(id, ..)| id, &arguments.only, "mutant or variant")?;
+
+    // Build the packages that test these changes.
     let jobs = bench::jobs(arguments.jobs, changes.len());
     let mut packages: Vec<String> =
         changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
@@ -44,6 +74,7 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
     let sources = Sources::parse(&course.files).map_err(CliError::usage)?;
     let student_files = StudentFiles::load(&course.workspace.root).map_err(CliError::usage)?;
 
+    // Run each change in both modes.
     let work = |job: usize, change: &Change<'_>| {
         let (id, _, edits) = change;
         let (BuildOutcome::Suites(suites), _) = bench.build_change(job, *change)? else {
@@ -53,28 +84,21 @@ pub fn main(arguments: &ApartArguments) -> Result<ExitCode, CliError> {
         let is_edited = |part: &str| edited.keys().any(|path| student_files.owns(part, path));
         Ok((id.to_string(), compare(&suites[0], is_edited, arguments)?))
     };
-    let (mut runs, mut other_verdicts, mut other_traces) = (0, 0, 0);
+    let mut totals = Totals::default();
     let bar = parallel::progress_bar(changes.len(), "mutants and variants");
     parallel::for_each(jobs, changes, &bar, work, |(id, comparisons)| {
-        for Comparison { together, apart } in comparisons {
-            runs += 1;
-            let name = format!("{id}: {} {}", together.scenario, together.seed);
-            let verdict = apart.as_ref().map(|line| line.verdict);
-            if verdict != Some(together.verdict) {
-                other_verdicts += 1;
-                println!("{name}: {:?} in one process, but {verdict:?} apart", together.verdict);
-            } else if apart.is_some_and(|apart| apart.hash != together.hash) {
-                other_traces += 1;
-                println!("{name}: the same verdict, but another trace");
-            }
+        for comparison in comparisons {
+            totals.add(&id, comparison);
         }
     })?;
+
+    let Totals { runs, different_verdicts, different_traces } = totals;
     println!(
-        "Compared {runs} runs of {} mutants and variants: {other_verdicts} have another verdict, \
-         and {other_traces} only another trace.",
+        "Compared {runs} runs of {} mutants and variants: {different_verdicts} have another \
+         verdict, and {different_traces} only another trace.",
         changes.len()
     );
-    Ok(ExitCode::from(u8::from(other_verdicts > 0 || runs == 0)))
+    Ok(if runs > 0 && different_verdicts == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Runs the scenarios of the edited parts, and repeats a sample of the failing and of the passing
@@ -96,7 +120,8 @@ fn compare(
     let (binary, _cores) = suite.binary.isolated()?;
     let mut comparisons = Vec::new();
     for mut lines in [failing, passing] {
-        // The hashes differ between mutants and seeds, so each gets another sample.
+        // Sample by trace hash. The hashes differ between mutants and seeds, so the samples do
+        // too.
         lines.sort_by(|left, right| left.hash.cmp(&right.hash));
         for together in lines.into_iter().take(arguments.sample) {
             let apart = run(&binary, vec![together.scenario.clone()], together.seed)?.pop();

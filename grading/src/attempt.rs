@@ -66,15 +66,18 @@ pub fn run_until(
     limits: Limits,
     is_sufficient: impl Fn(&[Finding]) -> bool,
 ) -> Result<Attempt, CliError> {
-    for first in INITIAL_SEED_COUNTS.into_iter().filter(|first| *first < seeds) {
-        let attempt = run_matching(suites, first, limits, |scenario| !is_slow(scenario))?;
+    for seed_count in INITIAL_SEED_COUNTS.into_iter().filter(|count| *count < seeds) {
+        let attempt = run_matching(suites, seed_count, limits, |scenario| !is_slow(scenario))?;
         if is_sufficient(&attempt.findings) {
             let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
             let not_run = scenarios
                 .filter(|scenario| is_slow(scenario))
                 .map(|scenario| scenario.name.clone())
                 .collect();
-            return Ok(Attempt { skipped: Some(SkippedRuns { seeds: first, not_run }), ..attempt });
+            return Ok(Attempt {
+                skipped: Some(SkippedRuns { seeds: seed_count, not_run }),
+                ..attempt
+            });
         }
     }
     run(suites, seeds, limits)
@@ -125,11 +128,9 @@ pub(crate) fn run_matching(
     is_selected: impl Fn(&Listed) -> bool,
 ) -> Result<Attempt, CliError> {
     let deadline = Instant::now() + limits.total;
-    let scenarios = suites
-        .iter()
-        .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (&suite.binary, scenario)));
-    let scenarios: Vec<(&Binary, &Listed)> =
-        scenarios.filter(|(_, scenario)| is_selected(scenario)).collect();
+    let mut scenarios = all_scenarios(suites);
+    scenarios.retain(|(_, scenario)| is_selected(scenario));
+
     let work = |_, (binary, scenario): &(&Binary, &Listed)| {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
@@ -145,6 +146,17 @@ pub(crate) fn run_matching(
         attempt.runs += runs;
     })?;
     Ok(attempt)
+}
+
+/// Returns the scenarios of all suites in order, each with the program that runs it.
+pub(crate) fn all_scenarios(suites: &[Suite]) -> Vec<(&Binary, &Listed)> {
+    let mut scenarios = Vec::new();
+    for suite in suites {
+        for scenario in &suite.scenarios {
+            scenarios.push((&suite.binary, scenario));
+        }
+    }
+    scenarios
 }
 
 /// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout`
@@ -165,27 +177,34 @@ pub(crate) fn run_one(
     let mut runs = 0;
     let termination = binary.run_within(&request, Some(timeout), |line| {
         runs += 1;
-        finding = finding.take().or_else(|| failure(line));
+        if finding.is_none() {
+            finding = failure(line);
+        }
     })?;
+    if finding.is_some() {
+        return Ok((finding, runs));
+    }
+
+    // If the program crashed or hung, blame the seed after the last one that it reported.
     let observation = match termination {
-        Termination::Finished => return Ok((finding, runs)),
+        Termination::Finished => return Ok((None, runs)),
         Termination::Crashed(message) => Observation::Died(message),
         Termination::Stopped => {
             Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs()))
         }
     };
-    // The program may have crashed after its last run.
+    // It may also have crashed after its last run, in which case that run is blamed.
     let seed_count = if scenario.seeded { seeds.end } else { 1 };
-    Ok((
-        finding.or_else(|| {
-            Some(aborted_finding(scenario, seed_count.min(seeds.start + runs + 1), observation))
-        }),
-        runs,
-    ))
+    let seeds_tried = seed_count.min(seeds.start + runs + 1);
+    Ok((Some(aborted_finding(scenario, seeds_tried, observation)), runs))
 }
 
+/// Returns the finding for a run, unless it passed.
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
-    let cause = line.cause.filter(|_| line.verdict != RunVerdict::Pass)?;
+    if line.verdict == RunVerdict::Pass {
+        return None;
+    }
+    let cause = line.cause?;
     Some(Finding {
         scenario: line.scenario,
         seeds: line.seed + 1,

@@ -95,6 +95,8 @@ impl<'a> TestBench<'a> {
             if programs.is_empty() {
                 programs.push(tree.build_reference(&package)?);
             }
+
+            // All programs of a package have the same scenarios, so the first represents it.
             tests.extend(programs[0].iter().flat_map(|suite| suite.scenarios.clone()));
             for suites in &mut programs {
                 keep_scenarios(suites, scenarios);
@@ -104,6 +106,7 @@ impl<'a> TestBench<'a> {
             reference.insert(package, suites);
             combined_programs.extend(combined);
         }
+
         attempt::verify_reference(&reference_programs, jobs, seeds)?;
         Ok(TestBench {
             reference,
@@ -120,14 +123,15 @@ impl<'a> TestBench<'a> {
         job: usize,
         (id, package, edits): Change<'_>,
     ) -> Result<(BuildOutcome, u64), CliError> {
-        let mut build_result = match self.combined.iter().find_map(|program| program.mutant(id)) {
-            Some((suites, build_ms)) => (BuildOutcome::Suites(suites), build_ms),
-            None => self.build_edited(job, package, edits)?,
-        };
-        if let BuildOutcome::Suites(suites) = &mut build_result.0 {
+        let (mut outcome, build_ms) =
+            match self.combined.iter().find_map(|program| program.mutant(id)) {
+                Some((suites, build_ms)) => (BuildOutcome::Suites(suites), build_ms),
+                None => self.build_edited(job, package, edits)?,
+            };
+        if let BuildOutcome::Suites(suites) = &mut outcome {
             keep_scenarios(suites, &self.scenarios);
         }
-        Ok(build_result)
+        Ok((outcome, build_ms))
     }
 
     /// Returns a package's program with these edits applied, and the wall-clock build time in
@@ -169,8 +173,12 @@ impl<'a> TestBench<'a> {
     }
 }
 
+/// Keeps the scenarios whose names contain one of the `filters`, or all if there are none.
 fn keep_scenarios(suites: &mut [Suite], filters: &[String]) {
-    for suite in suites.iter_mut().filter(|_| !filters.is_empty()) {
+    if filters.is_empty() {
+        return;
+    }
+    for suite in suites {
         suite.scenarios.retain(|scenario| filters.iter().any(|text| scenario.name.contains(text)));
     }
 }

@@ -12,6 +12,7 @@ use crate::edit::{Edit, Sources};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
+use mutants::compile;
 use mutants::program::{self, MUTANT_VAR, Program, Version};
 use mutants::tree::{BuildOutcome, Tree, elapsed_ms, spinner};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,15 +59,18 @@ pub fn build(
 ) -> Result<Vec<CombinedProgram>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut combinable = Vec::new();
-    for (id, _, edits) in changes.iter().filter(|(_, change_package, _)| *change_package == package)
-    {
-        if let Some(bodies) = edited_bodies(edits, &sources, files)? {
+    for (id, change_package, edits) in changes {
+        if *change_package == package
+            && let Some(bodies) = edited_bodies(edits, &sources, files)?
+        {
             combinable.push((*id, bodies));
         }
     }
     if combinable.len() < 2 {
         return Ok(Vec::new());
     }
+
+    // Start with one group of all mutants, and halve each group that does not compile.
     let spinner = spinner(format!("building {} mutants together", combinable.len()));
     let mut programs = Vec::new();
     let mut groups = vec![&combinable[..]];
@@ -75,20 +79,19 @@ pub fn build(
             continue;
         }
         let started_at = Instant::now();
-        let texts =
-            combine(group, files).into_iter().map(|(path, program)| (path, program.text)).collect();
+        let texts = compile::texts(&combine(group, files));
         match tree.build_with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
             BuildOutcome::Suites(suites) => {
                 let ids = group.iter().map(|(id, _)| (*id).to_owned()).collect();
                 programs.push(CombinedProgram { suites, ids, build_ms: elapsed_ms(started_at) });
             }
-            // Bisect the group to isolate the mutant that does not compile.
             BuildOutcome::CompileError(_) => {
-                // The reference itself may fail to compile.
+                // Before halving for the first time, check that the reference itself compiles.
                 if group.len() == combinable.len() {
                     tree.build_reference(package)?;
                 }
-                groups.extend(<[_; 2]>::from(group.split_at(group.len() / 2)));
+                let (front, back) = group.split_at(group.len() / 2);
+                groups.extend([front, back]);
             }
         }
     }
@@ -116,42 +119,57 @@ pub fn compile_errors(
     }
     let packages: BTreeSet<String> =
         changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
-    let mut failures = Vec::new();
-    // The borrow checker runs only after type checking succeeds, so each round can reveal more
-    // errors.
-    loop {
-        let programs = combine(&combinable, files);
-        let texts =
-            programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect();
-        let errors = tree.errors(&texts, &packages)?;
-        let Some(first) = errors.first() else { break };
-        let before = failures.len();
-        for error in &errors {
-            let mutant_number =
-                error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
-            if let Some((id, _)) = mutant_number.and_then(|number| combinable.get(number - 1))
-                && !failures.iter().any(|(failed_id, _)| failed_id == id)
-            {
-                failures.push(((*id).to_owned(), error.text.clone()));
-            }
-        }
-        if failures.len() == before {
-            return Err(CliError::failed(format!(
-                "the reference does not compile:\n{}",
-                first.text
-            )));
-        }
-        combinable.retain(|(id, _)| !failures.iter().any(|(failed_id, _)| failed_id == id));
-    }
+    let mut failures = combined_compile_errors(tree, files, &packages, combinable)?;
+
+    // Check the other changes one by one.
     for (id, package, edits) in separate_mutants {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
-        if let Some(error) =
-            tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next()
-        {
-            failures.push((id.to_owned(), error.text));
+        let errors = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?;
+        if let Some(error) = errors.first() {
+            failures.push((id.to_owned(), error.text.clone()));
         }
     }
     Ok(failures)
+}
+
+/// Checks these mutants together. Returns the id and first error of each that does not compile.
+fn combined_compile_errors(
+    tree: &mut Tree<'_>,
+    files: &Files,
+    packages: &BTreeSet<String>,
+    mut mutants: Vec<(&str, Bodies)>,
+) -> Result<Vec<(String, String)>, CliError> {
+    let mut failures = Vec::new();
+    // Repeat without the rejected mutants until the rest compile. The borrow checker runs only
+    // after type checking succeeds, so each round can reveal more errors.
+    loop {
+        let programs = combine(&mutants, files);
+        let errors = tree.errors(&compile::texts(&programs), packages)?;
+        if errors.is_empty() {
+            return Ok(failures);
+        }
+
+        // Blame each error on the mutant in whose code it occurs. Mutants are numbered from 1.
+        let mut rejected = BTreeSet::new();
+        for error in &errors {
+            let number =
+                error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            let Some(&(id, _)) = number.and_then(|number| mutants.get(number - 1)) else {
+                continue;
+            };
+            if !rejected.contains(id) {
+                rejected.insert(id);
+                failures.push((id.to_owned(), error.text.clone()));
+            }
+        }
+        if rejected.is_empty() {
+            return Err(CliError::failed(format!(
+                "the reference does not compile:\n{}",
+                errors[0].text
+            )));
+        }
+        mutants.retain(|(id, _)| !rejected.contains(id));
+    }
 }
 
 /// New function bodies, by file and by the function's position in the file.
@@ -185,9 +203,15 @@ pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &
     if text_outside_bodies(original, &before) != text_outside_bodies(text, &after) {
         return None;
     }
-    let pairs = before.into_iter().zip(after).enumerate();
-    let changed = pairs.filter(|(_, (left, right))| original[left.clone()] != text[right.clone()]);
-    Some(changed.map(|(number, (_, body))| (number, &text[body])).collect())
+
+    let mut changed = Vec::new();
+    for (position, (old_range, new_range)) in before.into_iter().zip(after).enumerate() {
+        let new_body = &text[new_range];
+        if original[old_range] != *new_body {
+            changed.push((position, new_body));
+        }
+    }
+    Some(changed)
 }
 
 fn bodies(text: &str) -> Option<Vec<Range<usize>>> {
@@ -211,9 +235,11 @@ fn combine(mutants: &[(&str, Bodies)], files: &Files) -> BTreeMap<String, Progra
             versions.entry(path).or_default().push(version);
         }
     }
-    let text = |(path, versions): (&str, Vec<Version>)| {
+
+    let mut programs = BTreeMap::new();
+    for (path, versions) in versions {
         let program = program::with_versions(&source(files, path), &versions, None);
-        (path.to_owned(), program.unwrap_or_default())
-    };
-    versions.into_iter().map(text).collect()
+        programs.insert(path.to_owned(), program.unwrap_or_default());
+    }
+    programs
 }

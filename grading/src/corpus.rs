@@ -112,11 +112,7 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let student_files = StudentFiles::parse(&text).map_err(CliError::usage)?;
     let student_paths = student_files.files();
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let scenarios = fingerprint::packages(files).into_iter().map(|package| {
-        let names = scenarios(files, &package).into_iter().collect();
-        (package, names)
-    });
-    let scenarios: Scenarios = scenarios.collect();
+    let scenarios = scenarios_by_package(files);
     let parts = parts_of_functions(files, &student_files);
 
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
@@ -163,6 +159,7 @@ fn parts_of_functions(files: &Files, student_files: &StudentFiles) -> Parts {
     parts
 }
 
+/// Returns the part in which a mutant must cost points; see [`Mutant::part`].
 fn own_part(mutant: &Mutant, edited_files: &[String], parts: &Parts) -> Option<String> {
     if mutant.part.is_some() || mutant.equivalent.is_some() {
         return mutant.part.clone();
@@ -177,6 +174,7 @@ fn own_part(mutant: &Mutant, edited_files: &[String], parts: &Parts) -> Option<S
     last.cloned()
 }
 
+/// Rejects a part that has no tests in this package.
 fn check_part(part: &str, package: &str, scenarios: &Scenarios) -> anyhow::Result<()> {
     let prefix = format!("{part}_");
     if scenarios[package].iter().any(|name| name.starts_with(&prefix)) {
@@ -246,34 +244,49 @@ pub(crate) fn read<T: DeserializeOwned>(
 fn number(id: &str) -> Option<u32> {
     let (number, words) = id.split_once('-')?;
     let is_numeric = number.len() >= 2 && number.bytes().all(|byte| byte.is_ascii_digit());
-    number.parse().ok().filter(|_| is_numeric && !words.is_empty())
+    if !is_numeric || words.is_empty() {
+        return None;
+    }
+    number.parse().ok()
 }
 
 /// Names of scenarios, by package.
 type Scenarios = BTreeMap<String, Vec<String>>;
 
+fn scenarios_by_package(files: &Files) -> Scenarios {
+    let mut by_package = Scenarios::new();
+    for package in fingerprint::packages(files) {
+        let names = scenarios(files, &package).into_iter().collect();
+        by_package.insert(package, names);
+    }
+    by_package
+}
+
 /// Rejects a mutant whose fields contradict each other or refer to something that does not exist.
 fn check(mutant: &Mutant, scenarios: &Scenarios) -> anyhow::Result<()> {
     check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
     mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
-    let problem = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
-        (None, [], _) => {
-            "`expect` is missing; name the rule or scenario that must catch the mutant"
-        }
-        (Some(_), [_, ..], _) => {
+
+    let is_equivalent = mutant.equivalent.is_some();
+    if !is_equivalent && mutant.expect.is_empty() {
+        bail!("`expect` is missing; name the rule or scenario that must catch the mutant");
+    }
+    if is_equivalent && !mutant.expect.is_empty() {
+        bail!(
             "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; \
              remove one of them"
-        }
-        (Some(_), _, None) => {
+        );
+    }
+    if is_equivalent && mutant.explore.is_none() {
+        bail!(
             "`equivalent` requires `explore`: specify the bounds within which the behaviour is the \
              same"
-        }
-        (.., Some(_)) if mutant.package != DEFAULT_PACKAGE => {
-            "`explore` is only supported for raft; remove it"
-        }
-        _ => return Ok(()),
-    };
-    bail!("{problem}")
+        );
+    }
+    if mutant.explore.is_some() && mutant.package != DEFAULT_PACKAGE {
+        bail!("`explore` is only supported for raft; remove it");
+    }
+    Ok(())
 }
 
 fn check_package(package: &String, packages: &[String]) -> anyhow::Result<()> {
@@ -322,15 +335,22 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
     let project = format!("{}/{package}", scenario::PROJECTS_DIR);
     let is_project = files.contains_key(&format!("{project}/Cargo.toml"));
     let folder = format!("{}/tests/labs/", if is_project { &project } else { package });
-    let is_name = |text: &&str| {
-        let ch = |ch: char| ch.is_ascii_alphanumeric() || ch == '_';
-        text.starts_with("lab") && text.contains('_') && text.chars().all(ch)
-    };
-    let sources = files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder));
-    let texts = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes));
-    texts
-        .flat_map(|text| text.split('"').filter(is_name).map(str::to_owned).collect::<Vec<_>>())
-        .collect()
+
+    // Split the tests' sources at quotes, and keep the pieces that look like a scenario's name.
+    let mut names = BTreeSet::new();
+    for (_, bytes) in
+        files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder))
+    {
+        let text = String::from_utf8_lossy(bytes);
+        names.extend(text.split('"').filter(|piece| is_scenario_name(piece)).map(str::to_owned));
+    }
+    names
+}
+
+fn is_scenario_name(text: &str) -> bool {
+    text.starts_with("lab")
+        && text.contains('_')
+        && text.chars().all(|ch| ch.is_ascii_alphanumeric() || ch == '_')
 }
 
 /// Returns how many graded scenarios a package has. Their names have a number after the part.

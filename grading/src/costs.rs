@@ -47,20 +47,27 @@ pub fn by_part(tests: &[Listed], findings: &[Finding]) -> BTreeMap<String, f64> 
     costs
 }
 
-/// Returns the bugs of each lab with their costs, the cheapest first.
+/// The points that a bug costs in one lab.
+struct BugCost<'a> {
+    id: &'a str,
+    cost: f64,
+}
+
+/// Returns the bugs of each lab with their costs, the cheapest first. A bug belongs to the first
+/// lab in which it costs points.
 fn group_by_lab<'a>(
     mutants: impl Iterator<Item = &'a MutantResult>,
-) -> BTreeMap<&'a str, Vec<(f64, &'a str)>> {
-    let mut labs: BTreeMap<&str, Vec<(f64, &str)>> = BTreeMap::new();
+) -> BTreeMap<&'a str, Vec<BugCost<'a>>> {
+    let mut labs: BTreeMap<&str, Vec<BugCost<'_>>> = BTreeMap::new();
     for mutant in mutants {
-        let Some(first) = mutant.costs.keys().next() else { continue };
-        let lab_costs = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
-        labs.entry(lab(first))
-            .or_default()
-            .push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
+        let Some(first_part) = mutant.costs.keys().next() else { continue };
+        let first_lab = lab(first_part);
+        let parts = mutant.costs.iter().filter(|(part, _)| lab(part) == first_lab);
+        let cost = parts.map(|(_, points)| points).sum();
+        labs.entry(first_lab).or_default().push(BugCost { id: &mutant.id, cost });
     }
     for bugs in labs.values_mut() {
-        bugs.sort_by(|left, right| left.0.total_cmp(&right.0).then(left.1.cmp(right.1)));
+        bugs.sort_by(|left, right| left.cost.total_cmp(&right.cost).then(left.id.cmp(right.id)));
     }
     labs
 }
@@ -73,13 +80,9 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
     }
     let mut table = INTRODUCTION.to_owned();
     for (lab, bugs) in labs {
-        let expensive_count = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
-        let _ = writeln!(
-            table,
-            "| {lab} | {} | {} | {expensive_count} |",
-            bugs.len(),
-            format_points(bugs[bugs.len() / 2].0)
-        );
+        let expensive_count = bugs.iter().filter(|bug| bug.cost > HALF_LAB_POINTS).count();
+        let median = format_points(bugs[bugs.len() / 2].cost);
+        let _ = writeln!(table, "| {lab} | {} | {median} | {expensive_count} |", bugs.len());
     }
     table
 }
@@ -88,7 +91,8 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
 pub(crate) fn list<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
     let mut text = "The points that each bug costs:\n\n".to_owned();
     for (lab, bugs) in group_by_lab(mutants) {
-        let costs: Vec<String> = bugs.iter().map(|(cost, id)| format!("`{id}` {cost}")).collect();
+        let costs: Vec<String> =
+            bugs.iter().map(|bug| format!("`{}` {}", bug.id, bug.cost)).collect();
         let _ = writeln!(text, "- **{lab}:** {}", costs.join(", "));
     }
     text

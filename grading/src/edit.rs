@@ -79,6 +79,7 @@ pub struct Sources<'a> {
 #[derive(Debug)]
 struct Source<'a> {
     text: &'a str,
+    /// The names that the file may define; see [`defined_names`].
     names: BTreeSet<&'a str>,
     items: OnceLock<anyhow::Result<Items>>,
 }
@@ -156,16 +157,14 @@ impl<'a> Sources<'a> {
             bail!("`new` is identical to `old`, so the edit has no effect");
         }
 
+        // Search every item of this name. The fragment must occur exactly once in total.
         let mut files = BTreeSet::new();
         let mut occurrences = Vec::new();
         for Definition { path, text, range } in self.definitions(item, edited)? {
             files.insert(path);
             for offsets in fragment.find(&text[range.clone()]) {
-                occurrences.push((
-                    path,
-                    text,
-                    range.start + offsets.start..range.start + offsets.end,
-                ));
+                let bytes = range.start + offsets.start..range.start + offsets.end;
+                occurrences.push((path, text, bytes));
             }
         }
 
@@ -333,26 +332,38 @@ impl Fragment {
         Ok(Fragment { tokens, has_trailing_comma })
     }
 
-    /// Returns the byte ranges of `code` that match this fragment.
-    fn find(&self, code: &str) -> impl Iterator<Item = Range<usize>> {
+    /// Returns the byte ranges of `code` that match this fragment, which must not be empty.
+    fn find(&self, code: &str) -> Vec<Range<usize>> {
         let tokens = Fragment::parse(code).map(|code| code.tokens).unwrap_or_default();
-        let ends = self.tokens.len()..=tokens.len();
-        ends.filter_map(move |end| {
-            let window = &tokens[end - self.tokens.len()..end];
-            let last = window.last().filter(|_| window == self.tokens)?;
-            let end = match tokens.get(end) {
-                _ if !self.has_trailing_comma => last.bytes.end,
-                Some(next) if next.text == "," => next.bytes.end,
-                Some(next) if matches!(next.text.as_str(), ")" | "]" | "}") => {
-                    last.comma_end.unwrap_or(last.bytes.end)
-                }
-                _ => return None,
-            };
-            Some(window[0].bytes.start..end)
-        })
+        let mut matches = Vec::new();
+        for (start, window) in tokens.windows(self.tokens.len()).enumerate() {
+            if window == self.tokens
+                && let Some(end) =
+                    self.match_end(&window[window.len() - 1], tokens.get(start + window.len()))
+            {
+                matches.push(window[0].bytes.start..end);
+            }
+        }
+        matches
+    }
+
+    /// Returns the offset at which a match ends, given its `last` token and the `next` one. Returns
+    /// `None` if the fragment's trailing comma has no counterpart in the code.
+    fn match_end(&self, last: &Token, next: Option<&Token>) -> Option<usize> {
+        if !self.has_trailing_comma {
+            return Some(last.bytes.end);
+        }
+        let next = next?;
+        match next.text.as_str() {
+            "," => Some(next.bytes.end),
+            // Before a closing bracket, the comma is optional.
+            ")" | "]" | "}" => Some(last.comma_end.unwrap_or(last.bytes.end)),
+            _ => None,
+        }
     }
 }
 
+/// Appends the tokens of `stream`, which was parsed from `text`, with brackets as tokens too.
 fn flatten(stream: TokenStream, text: &str, tokens: &mut Vec<Token>) {
     let token_at = |bytes: Range<usize>| Token {
         text: text[bytes.clone()].to_owned(),
@@ -367,6 +378,7 @@ fn flatten(stream: TokenStream, text: &str, tokens: &mut Vec<Token>) {
             TokenTree::Group(group) => {
                 tokens.push(token_at(group.span_open().byte_range()));
                 flatten(group.stream(), text, tokens);
+                // Remove a comma before the closing bracket, but remember where it was.
                 if let Some(comma) = tokens.pop_if(|last| last.text == ",")
                     && let Some(last) = tokens.last_mut()
                 {

@@ -13,6 +13,7 @@ use labs::error::CliError;
 use labs::run::Suite;
 use labs::targets::Binary;
 use scenario::line::Listed;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Checks a mutant with `sets` sets of `seeds` seeds. `findings` are those of the first set.
@@ -29,38 +30,47 @@ pub fn check(
     let finding_in = |scenario: &Listed| {
         findings.iter().find(|finding| finding.scenario == scenario.name && costs_points(finding))
     };
-    let mut scenarios: Vec<(&Binary, &Listed)> = suites
-        .iter()
-        .flat_map(|suite| suite.scenarios.iter().map(|scenario| (&suite.binary, scenario)))
-        .collect();
-    let mut seedless = scenarios.iter().filter(|(_, scenario)| !scenario.seeded);
-    if let Some((_, scenario)) = seedless.find(|(_, scenario)| finding_in(scenario).is_some()) {
-        return Ok(Luck::Seedless(scenario.name.clone()));
+    let mut scenarios = attempt::all_scenarios(suites);
+    for (_, scenario) in &scenarios {
+        if !scenario.seeded && finding_in(scenario).is_some() {
+            return Ok(Luck::Seedless(scenario.name.clone()));
+        }
     }
 
-    // The first set may have stopped early, so the scenarios that it passed or skipped must have
-    // their turn before a set counts as missed.
+    // Try first the scenarios that needed the fewest seeds. Keep the other seeded ones and the slow
+    // ones too, because the first set may have stopped before they ran in full.
     scenarios.retain(|(_, scenario)| scenario.seeded || attempt::is_slow(scenario));
     scenarios.sort_by_key(|(_, scenario)| {
         (finding_in(scenario).map_or(u64::MAX, |finding| finding.seeds), scenario.seeded)
     });
 
-    for first in (1..sets).map(|set| set * seeds) {
-        let Some(index) = first_failure(&scenarios, first..first + seeds, limits)? else {
-            let loses_data = findings.iter().any(|finding| {
-                matches!(&finding.observation, Observation::Failed(cause) if cause.loses_data)
+    for set in 1..sets {
+        let set_seeds = set * seeds..(set + 1) * seeds;
+        let Some(index) = first_failure(&scenarios, set_seeds.clone(), limits)? else {
+            let loses_data = findings.iter().any(shows_data_loss);
+            return Ok(Luck::Missed {
+                first: set_seeds.start,
+                last: set_seeds.end - 1,
+                loses_data,
             });
-            return Ok(Luck::Missed { first, last: first + seeds - 1, loses_data });
         };
-        if !scenarios[index].1.seeded {
-            return Ok(Luck::Seedless(scenarios[index].1.name.clone()));
+        let (binary, catcher) = scenarios.remove(index);
+        if !catcher.seeded {
+            return Ok(Luck::Seedless(catcher.name.clone()));
         }
-        let catcher = scenarios.remove(index);
-        // A scenario without seeds that has passed would pass again.
-        let tried: Vec<_> = scenarios.drain(..index).filter(|(_, other)| other.seeded).collect();
-        scenarios.splice(..0, [catcher].into_iter().chain(tried));
+
+        // Move the scenario that caught the mutant to the front. Of those that passed before it,
+        // drop the ones without seeds, which would pass again.
+        let untried = scenarios.split_off(index);
+        scenarios.retain(|(_, scenario)| scenario.seeded);
+        scenarios.insert(0, (binary, catcher));
+        scenarios.extend(untried);
     }
     Ok(Luck::EverySet { sets, seeds })
+}
+
+fn shows_data_loss(finding: &Finding) -> bool {
+    matches!(&finding.observation, Observation::Failed(cause) if cause.loses_data)
 }
 
 /// Returns the index of the first scenario that costs points with these seeds.
@@ -85,21 +95,27 @@ fn costs_points(finding: &Finding) -> bool {
 
 /// Returns a sentence that counts the outcomes, or `None` if there are none.
 pub(crate) fn totals<'a>(outcomes: impl Iterator<Item = &'a Luck>) -> Option<String> {
-    let (mut seedless, mut missed, mut sizes) = (0, 0, Vec::new());
+    let mut total = 0;
+    let mut seedless = 0;
+    let mut missed = 0;
+    let mut by_sets_and_seeds: BTreeMap<(u64, u64), usize> = BTreeMap::new();
     for outcome in outcomes {
+        total += 1;
         match outcome {
             Luck::Seedless(_) => seedless += 1,
-            Luck::EverySet { sets, seeds } => sizes.push((*sets, *seeds)),
+            Luck::EverySet { sets, seeds } => {
+                *by_sets_and_seeds.entry((*sets, *seeds)).or_default() += 1
+            }
             Luck::Missed { .. } => missed += 1,
         }
     }
-    let total = seedless + missed + sizes.len();
-    let mut text = format!("Of {total} caught bugs, a test without seeds catches {seedless}");
-    sizes.sort_unstable();
-    for same in sizes.chunk_by(|left, right| left == right) {
-        let (sets, seeds) = same[0];
-        let _ =
-            write!(text, ", each of {sets} disjoint sets of {seeds} seeds catches {}", same.len());
+    if total == 0 {
+        return None;
     }
-    (total > 0).then(|| format!("{text}, and luck decides for {missed}."))
+
+    let mut text = format!("Of {total} caught bugs, a test without seeds catches {seedless}");
+    for ((sets, seeds), count) in by_sets_and_seeds {
+        let _ = write!(text, ", each of {sets} disjoint sets of {seeds} seeds catches {count}");
+    }
+    Some(format!("{text}, and luck decides for {missed}."))
 }

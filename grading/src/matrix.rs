@@ -16,10 +16,13 @@ const LABEL_WIDTH: usize = 19;
 pub fn render_text(headers: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
     let mut texts = Vec::new();
     for header in headers {
-        let selected = mutants.iter().zip(lines).filter(|(_, line)| line.package == header.package);
-        let (mutants, lines): (Vec<_>, Vec<_>) =
-            selected.map(|(mutant, line)| (mutant.clone(), line.clone())).unzip();
-        texts.push(render_package(header, &mutants, &lines));
+        let (package_mutants, package_lines): (Vec<Mutant>, Vec<MutantLine>) = mutants
+            .iter()
+            .cloned()
+            .zip(lines.iter().cloned())
+            .filter(|(_, line)| line.package == header.package)
+            .unzip();
+        texts.push(render_package(header, &package_mutants, &package_lines));
     }
     texts.join("\n")
 }
@@ -58,7 +61,7 @@ fn legend(lines: &[MutantLine]) -> String {
 
 /// Returns the matrix, split into blocks at part boundaries if it is too wide.
 pub fn matrix(header: &Header, lines: &[MutantLine]) -> String {
-    let parts = header.scenarios.chunk_by(|previous, next| split(previous).0 == split(next).0);
+    let parts = header.scenarios.chunk_by(|previous, next| part_of(previous) == part_of(next));
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
     let mut used_width = WIDTH;
     for part in parts {
@@ -73,33 +76,48 @@ pub fn matrix(header: &Header, lines: &[MutantLine]) -> String {
     blocks.join("\n")
 }
 
-/// Returns a scenario's part and number: `2b` and `05` for `lab2b_05_figure8`.
-fn split(name: &str) -> (&str, &str) {
-    let mut words = name.split('_');
-    let part = words.next().unwrap_or_default();
-    (part.strip_prefix("lab").unwrap_or(part), words.next().unwrap_or_default())
+/// Returns a scenario's part: `2b` for `lab2b_05_figure8`.
+fn part_of(scenario: &str) -> &str {
+    let part = scenario.split('_').next().unwrap_or_default();
+    part.strip_prefix("lab").unwrap_or(part)
 }
 
+/// Returns a scenario's number: `05` for `lab2b_05_figure8`.
+fn number_of(scenario: &str) -> &str {
+    scenario.split('_').nth(1).unwrap_or_default()
+}
+
+/// Returns the matrix for these parts, with a column of one character for each scenario.
 fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
-    let format_row = |label: &str, cell: &dyn Fn(usize, &String) -> char| {
-        let cells = parts.iter().map(|part| {
-            let cells: String =
-                part.iter().enumerate().map(|(index, name)| cell(index, name)).collect();
-            format!(" {cells}")
-        });
-        format!("{label:<LABEL_WIDTH$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
-    };
-    let char_at = |text: &str, index: usize| text.chars().nth(index).unwrap_or(' ');
-    let mut out = format_row("", &|index, name| char_at(split(name).0, index));
-    out.push_str(&format_row("", &|_, name| char_at(split(name).1, 0)));
-    out.push_str(&format_row("", &|_, name| char_at(split(name).1, 1)));
+    // The heading spells each part's name across its columns, and each number downwards.
+    let mut out = row("", parts, |column, scenario| char_at(part_of(scenario), column));
+    out += &row("", parts, |_, scenario| char_at(number_of(scenario), 0));
+    out += &row("", parts, |_, scenario| char_at(number_of(scenario), 1));
+
     for line in lines {
         let label: String = line.id.replacen('-', " ", 1).chars().take(LABEL_WIDTH).collect();
-        out.push_str(&format_row(&label, &|_, name| cell(line, name)));
+        out += &row(&label, parts, |_, scenario| cell(line, scenario));
     }
     out
 }
 
+/// Returns a row of a block. `cell` receives a scenario's column within its part, and its name.
+fn row(label: &str, parts: &[&[String]], cell: impl Fn(usize, &str) -> char) -> String {
+    let mut row = format!("{label:<LABEL_WIDTH$}");
+    for part in parts {
+        row.push(' ');
+        for (column, scenario) in part.iter().enumerate() {
+            row.push(cell(column, scenario));
+        }
+    }
+    format!("{}\n", row.trim_end())
+}
+
+fn char_at(text: &str, index: usize) -> char {
+    text.chars().nth(index).unwrap_or(' ')
+}
+
+/// Returns the character for a mutant and a scenario; see [`LEGEND`].
 fn cell(line: &MutantLine, scenario: &str) -> char {
     let was_skipped = |skipped: &SkippedRuns| skipped.not_run.iter().any(|name| name == scenario);
     match line.findings.iter().find(|finding| finding.scenario == scenario) {

@@ -28,12 +28,15 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     if arguments.check {
         return check(&course, &mutants);
     }
+
     let seeds = arguments.seeds.get();
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let changes = &Vec::from_iter(mutants.iter().map(Mutant::change));
     let config = BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs };
     let bench = TestBench::set_up(&course, config)?;
+
+    // With `--scenario`, a kill by any selected scenario counts, in any part.
     if !arguments.scenario.is_empty() {
         for mutant in mutants.iter_mut().filter(|mutant| mutant.equivalent.is_none()) {
             mutant.expect = bench::scenario_names(&bench.reference[&mutant.package]);
@@ -49,37 +52,16 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
         }
     }
     let limits = Limits::new(seeds, jobs);
-    let work = |job: usize, mutant: &Mutant| {
-        let mut luck = None;
-        let run = |suites: &[Suite]| {
-            let own_suites = of_own_part(suites, mutant);
-            let attempt = match arguments.full {
-                true => attempt::run(suites, seeds, limits)?,
-                false => run_own_part_first(suites, &own_suites, mutant, seeds, limits)?,
-            };
-            let is_caught = own_findings(mutant, &attempt.findings).any(Finding::kills);
-            if let Some(sets) = arguments.seed_sets.filter(|_| is_caught) {
-                luck =
-                    Some(luck::check(&own_suites, &attempt.findings, sets.get(), seeds, limits)?);
-            }
-            Ok(attempt)
-        };
-        let trial = bench::attempt(bench.build_change(job, mutant.change())?, run)?;
-        Ok(MutantLine { luck, ..result_line(mutant, &bench.tests, trial) })
-    };
+    let work = |job: usize, mutant: &Mutant| run_mutant(&bench, job, mutant, arguments, limits);
+    let bar = parallel::progress_bar(mutants.len(), "mutants");
     let mut lines = Vec::new();
-    parallel::for_each(
-        jobs,
-        &mutants,
-        &parallel::progress_bar(mutants.len(), "mutants"),
-        work,
-        |line| {
-            if json {
-                println!("{}", Line::Mutant(line.clone()).to_json());
-            }
-            lines.push(line);
-        },
-    )?;
+    parallel::for_each(jobs, &mutants, &bar, work, |line| {
+        if json {
+            println!("{}", Line::Mutant(line.clone()).to_json());
+        }
+        lines.push(line);
+    })?;
+
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
@@ -87,6 +69,36 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     }
     let all_ok = lines.iter().all(MutantLine::is_ok);
     Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Builds a mutant and runs the scenarios on it.
+fn run_mutant(
+    bench: &TestBench<'_>,
+    job: usize,
+    mutant: &Mutant,
+    arguments: &MutantsArguments,
+    limits: Limits,
+) -> Result<MutantLine, CliError> {
+    let seeds = arguments.seeds.get();
+    let built = bench.build_change(job, mutant.change())?;
+    let mut luck = None;
+    let trial = bench::attempt(built, |suites| {
+        let own_suites = of_own_part(suites, mutant);
+        let attempt = if arguments.full {
+            attempt::run(suites, seeds, limits)?
+        } else {
+            run_own_part_first(suites, &own_suites, mutant, seeds, limits)?
+        };
+
+        // If its own part caught it, check that other seeds do too.
+        if let Some(sets) = arguments.seed_sets
+            && own_findings(mutant, &attempt.findings).any(Finding::kills)
+        {
+            luck = Some(luck::check(&own_suites, &attempt.findings, sets.get(), seeds, limits)?);
+        }
+        Ok(attempt)
+    })?;
+    Ok(MutantLine { luck, ..result_line(mutant, &bench.tests, trial) })
 }
 
 /// Returns these suites with only the scenarios of the mutant's own part.
@@ -165,21 +177,27 @@ pub fn result_line(mutant: &Mutant, tests: &[Listed], trial: TrialResult) -> Mut
         build_ms,
         run_ms,
     } = trial;
+
+    // A mutant is killed only if its failures cost points.
     let costs = costs::by_part(tests, &findings);
-    let kills = findings.iter().filter(|finding| finding.kills() && !costs.is_empty());
-    let seeds = kills.map(|finding| finding.seeds).min();
-    let verdict = match (&compiler_output, seeds, &findings[..]) {
-        (Some(_), ..) => MutantVerdict::NotBuilt,
-        (None, Some(_), _) => MutantVerdict::Killed,
-        (None, None, []) => MutantVerdict::Survived,
-        (None, None, _) => MutantVerdict::NotJudged,
+    let kills = findings.iter().filter(|finding| finding.kills());
+    let seeds = if costs.is_empty() { None } else { kills.map(|finding| finding.seeds).min() };
+    let verdict = if compiler_output.is_some() {
+        MutantVerdict::NotBuilt
+    } else if seeds.is_some() {
+        MutantVerdict::Killed
+    } else if findings.is_empty() {
+        MutantVerdict::Survived
+    } else {
+        MutantVerdict::NotJudged
     };
     let as_expected = match &mutant.equivalent {
         Some(_) => verdict == MutantVerdict::Survived,
         None => is_caught_as_expected(mutant, &findings),
     };
-    // Students read the first report first, and `cargo kit reports --sentences` needs the
-    // scenarios' own messages.
+
+    // Keep only the first report, which students read first, and those with a scenario's own
+    // message, which `cargo kit reports --sentences` needs.
     let by_rule = findings.iter_mut().skip(1).filter(|finding| finding.label() != "scenario");
     for finding in by_rule {
         finding.report = None;

@@ -209,7 +209,8 @@ fn age(
     generated: &Summary,
     files: &Files,
 ) -> &'static str {
-    let mut is_current = Vec::new();
+    let mut current = 0;
+    let mut outdated = 0;
     for (package, results) in all_results {
         let origins: Vec<&Origin> = match source {
             Source::Mutants => results.mutants.iter().map(|batch| &batch.origin).collect(),
@@ -218,19 +219,24 @@ fn age(
             Source::Generated => continue,
         };
         let tests = corpus::test_count(files, package);
-        is_current.extend(origins.iter().map(|origin| origin.tests == tests));
+        current += origins.iter().filter(|origin| origin.tests == tests).count();
+        outdated += origins.iter().filter(|origin| origin.tests != tests).count();
     }
-    if let Source::Generated = source {
-        is_current.push(generated.tests == total_test_count(files));
+    // The generated mutants have one summary for all packages.
+    if matches!(source, Source::Generated) && generated.tests != total_test_count(files) {
+        outdated += 1;
     }
 
-    match (is_current.contains(&true), is_current.contains(&false)) {
-        (_, false) => "today's",
-        (true, true) => "**partly older**",
-        (false, true) => "**older**",
+    if outdated == 0 {
+        "today's"
+    } else if current > 0 {
+        "**partly older**"
+    } else {
+        "**older**"
     }
 }
 
+/// Returns the rows of the first table, except those without any results.
 fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
     let mut bugs = flatten_batches(&results.mutants);
     bugs.retain(|mutant| mutant.equivalent.is_none());
@@ -238,7 +244,7 @@ fn figures(results: &Results, generated: &Summary) -> Vec<Figure> {
     let luck = Vec::from_iter(bugs.iter().filter_map(|mutant| mutant.luck.as_ref()));
     let certain = luck.iter().filter(|luck| luck.describe_miss().is_none()).count();
 
-    // An alternative Raft can have a result for each package.
+    // A variant of Raft can have a result for each package. It is accepted if all of them pass.
     let mut variants: BTreeMap<&str, bool> = BTreeMap::new();
     for variant in flatten_batches(&results.variants) {
         *variants.entry(&variant.id).or_insert(true) &= variant.verdict == VariantVerdict::Passed;

@@ -24,6 +24,7 @@ pub fn for_each<T: Sync, R: Send>(
     let first_error = Mutex::new(None);
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
+        // Each thread claims the next item until none is left.
         for job in 0..jobs.min(items.len()) {
             let sender = sender.clone();
             let next = &next;
@@ -35,6 +36,7 @@ pub fn for_each<T: Sync, R: Send>(
                         // The receiver outlives every sender.
                         Ok(result) => drop(sender.send((number, result))),
                         Err(error) => {
+                            // Mark all items as claimed, which stops the threads.
                             next.store(items.len(), Ordering::Relaxed);
                             first_error
                                 .lock()
@@ -46,6 +48,8 @@ pub fn for_each<T: Sync, R: Send>(
             });
         }
         drop(sender);
+
+        // Results arrive in any order, so buffer each until all earlier ones have been passed on.
         let mut results = BTreeMap::new();
         let mut next_index = 0;
         for (number, result) in receiver {
@@ -58,7 +62,10 @@ pub fn for_each<T: Sync, R: Send>(
         }
     });
     bar.finish_and_clear();
-    first_error.into_inner().expect("no thread panicked while holding the lock").map_or(Ok(()), Err)
+    match first_error.into_inner().expect("no thread panicked while holding the lock") {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
 /// Returns the next unclaimed item and its index.

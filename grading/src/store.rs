@@ -93,7 +93,7 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         mutants.len() - survivors,
         mutants.len()
     );
-    Ok(ExitCode::from(u8::from(survivors > 0)))
+    Ok(if survivors == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Runs the workload on all processors.
@@ -107,7 +107,9 @@ fn first_failure(suites: &[Suite], seeds: Seeds) -> Result<Option<Finding>, CliE
     let mut finding = None;
     for suite in suites {
         suite.binary.run_within(&request, None, |line| {
-            finding = finding.take().or_else(|| failure(line))
+            if finding.is_none() {
+                finding = failure(line);
+            }
         })?;
     }
     Ok(finding)

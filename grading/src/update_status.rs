@@ -5,16 +5,16 @@ use std::process::ExitCode;
 
 /// Reports which files changed or would change. `command` is the command that regenerates them.
 pub fn finish(changed: &[String], check: bool, command: &str) -> ExitCode {
-    match (changed, check) {
-        ([], _) => println!("Everything is up to date."),
-        (changed, false) => println!("Updated; review the diff: {}", changed.join(", ")),
-        (changed, true) => {
-            eprintln!(
-                "error: out of date: {}. Update with `{command}`, and review the diff",
-                changed.join(", ")
-            );
-            return ExitCode::from(1);
-        }
+    if changed.is_empty() {
+        println!("Everything is up to date.");
+        return ExitCode::SUCCESS;
     }
+
+    let files = changed.join(", ");
+    if check {
+        eprintln!("error: out of date: {files}. Update with `{command}`, and review the diff");
+        return ExitCode::from(1);
+    }
+    println!("Updated; review the diff: {files}");
     ExitCode::SUCCESS
 }

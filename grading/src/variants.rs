@@ -38,26 +38,19 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
-        // Only the hooks make the order of a HashMap reproducible; see labs/PLATFORMS.md.
-        let needs_hooks = variant.edits.iter().any(|edit| edit.new.contains("HashMap"));
-        let run = if needs_hooks { attempt::run } else { attempt::run_with_and_without_hooks };
-        let run = |suites: &[Suite]| run(suites, seeds, limits);
         let built = bench.build_change(job, variant.change())?;
-        bench::attempt(built, run).map(|trial| result_line(variant, seeds, trial))
+        let trial = bench::attempt(built, |suites| run_variant(variant, suites, seeds, limits))?;
+        Ok(result_line(variant, seeds, trial))
     };
+    let bar = parallel::progress_bar(variants.len(), "variants");
     let mut lines = Vec::new();
-    parallel::for_each(
-        jobs,
-        &variants,
-        &parallel::progress_bar(variants.len(), "variants"),
-        work,
-        |line| {
-            if json {
-                println!("{}", Line::Variant(line.clone()).to_json());
-            }
-            lines.push(line);
-        },
-    )?;
+    parallel::for_each(jobs, &variants, &bar, work, |line| {
+        if json {
+            println!("{}", Line::Variant(line.clone()).to_json());
+        }
+        lines.push(line);
+    })?;
+
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
@@ -65,6 +58,21 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     }
     let passed = lines.iter().all(|line| line.verdict == VariantVerdict::Passed);
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Runs all scenarios on a variant: with the hooks in the C library and, if possible, without.
+fn run_variant(
+    variant: &Variant,
+    suites: &[Suite],
+    seeds: u64,
+    limits: Limits,
+) -> Result<Attempt, CliError> {
+    // Only the hooks make the order of a HashMap reproducible; see labs/PLATFORMS.md.
+    if variant.edits.iter().any(|edit| edit.new.contains("HashMap")) {
+        attempt::run(suites, seeds, limits)
+    } else {
+        attempt::run_with_and_without_hooks(suites, seeds, limits)
+    }
 }
 
 /// Returns the variants to run.
@@ -104,13 +112,13 @@ fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Var
     let compatible = variants.into_iter().filter(is_compatible);
     let variants: Vec<Variant> =
         compatible.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
-    match variants.is_empty() {
-        true => Err(CliError::usage(
+    if variants.is_empty() {
+        return Err(CliError::usage(
             "--under runs only raft variants that do not set `only_raft`, but --only selects none \
              of those",
-        )),
-        false => Ok(variants),
+        ));
     }
+    Ok(variants)
 }
 
 /// Combines the findings into a result.
@@ -147,32 +155,40 @@ pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLin
     let columns = [LEFT.at_least(34), RIGHT.at_least(6), RIGHT.at_least(6), LEFT];
     let mut out = raftlab_table::render(&columns, &rows);
 
-    for (variant, line) in
-        variants.iter().zip(lines).filter(|(_, line)| line.verdict != VariantVerdict::Passed)
-    {
-        let text = format!("{}: {} {}", line.id, variant.description, variant.justification);
-        let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
-        for finding in &line.findings {
-            let text = format!(
-                "{} with seed {}: {}",
-                finding.scenario,
-                finding.seeds - 1,
-                finding.label()
-            );
-            let _ = writeln!(out, "  {text}");
-        }
-        let first = line.findings.first();
-        let report = first.map(|finding| finding.report.as_deref().unwrap_or(finding.message()));
-        for text in report.iter().chain(&line.compiler_output.as_deref()) {
-            let _ = writeln!(out, "\n{}", textwrap::indent(text.trim_end(), "  | "));
+    for (variant, line) in variants.iter().zip(lines) {
+        if line.verdict != VariantVerdict::Passed {
+            write_failure(&mut out, variant, line);
         }
     }
+
     out.push('\n');
     for header in headers {
         let package_lines = lines.iter().filter(|line| line.package == header.package).cloned();
         let _ = writeln!(out, "{}", totals(&package_lines.collect::<Vec<_>>()));
     }
     out
+}
+
+/// Describes a variant that did not pass: its findings, and the first report or the compiler's
+/// output.
+fn write_failure(out: &mut String, variant: &Variant, line: &VariantLine) {
+    let text = format!("{}: {} {}", line.id, variant.description, variant.justification);
+    let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
+    for finding in &line.findings {
+        let seed = finding.seeds - 1;
+        let _ = writeln!(out, "  {} with seed {seed}: {}", finding.scenario, finding.label());
+    }
+
+    if let Some(finding) = line.findings.first() {
+        write_quoted(out, finding.report.as_deref().unwrap_or(finding.message()));
+    }
+    if let Some(errors) = &line.compiler_output {
+        write_quoted(out, errors);
+    }
+}
+
+fn write_quoted(out: &mut String, text: &str) {
+    let _ = writeln!(out, "\n{}", textwrap::indent(text.trim_end(), "  | "));
 }
 
 fn verdict(line: &VariantLine) -> String {

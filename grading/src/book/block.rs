@@ -1,6 +1,8 @@
 //! Generated blocks of a page: a marker line that names the block, followed by a fenced code block
 //! or a table.
 
+use std::iter::Peekable;
+
 const MARKER_PREFIX: &str = "<!-- made: ";
 
 /// Returns the page with each block replaced by the result of `generate`. If `generate` returns
@@ -15,23 +17,41 @@ pub(super) fn replace<E>(
     let mut in_code_block = false;
     while let Some(line) = lines.next() {
         out.push_str(line);
-        in_code_block ^= line.starts_with("```");
+        if is_fence(line) {
+            in_code_block = !in_code_block;
+        }
         if in_code_block {
             continue;
         }
         let block_name =
             line.trim_end().strip_prefix(MARKER_PREFIX).and_then(|rest| rest.strip_suffix(" -->"));
         let Some(block_name) = block_name else { continue };
-        let is_fenced = lines.peek().is_some_and(|line| line.starts_with("```"));
-        let mut old = String::new();
-        while let Some(line) = lines.next_if(|line| is_fenced || !line.trim().is_empty()) {
-            let is_closing_fence = is_fenced && !old.is_empty() && line.starts_with("```");
-            old.push_str(line);
-            if is_closing_fence {
+        let current = take_block(&mut lines);
+        out.push_str(&generate(block_name)?.unwrap_or(current));
+    }
+    Ok(out)
+}
+
+/// Consumes the block that follows a marker: a code block with its fences, or else a table, which
+/// ends before the next empty line.
+fn take_block<'a>(lines: &mut Peekable<impl Iterator<Item = &'a str>>) -> String {
+    let mut block = String::new();
+    if let Some(opening_fence) = lines.next_if(|line| is_fence(line)) {
+        block.push_str(opening_fence);
+        for line in lines {
+            block.push_str(line);
+            if is_fence(line) {
                 break;
             }
         }
-        out.push_str(&generate(block_name)?.unwrap_or(old));
+    } else {
+        while let Some(row) = lines.next_if(|line| !line.trim().is_empty()) {
+            block.push_str(row);
+        }
     }
-    Ok(out)
+    block
+}
+
+fn is_fence(line: &str) -> bool {
+    line.starts_with("```")
 }

@@ -108,10 +108,10 @@ fn update(
 
 /// Returns the table for a block, or `None` if the block holds the output of a command.
 fn table(block_name: &str, files: &Files) -> Result<Option<String>, CliError> {
-    match block_name.starts_with(OUTPUT_PREFIX) {
-        true => Ok(None),
-        false => tables::table(block_name, files).map(Some).map_err(CliError::failed),
+    if block_name.starts_with(OUTPUT_PREFIX) {
+        return Ok(None);
     }
+    tables::table(block_name, files).map(Some).map_err(CliError::failed)
 }
 
 /// Returns the book pages, keyed by path.
@@ -149,8 +149,9 @@ fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
             "the guided tour needs the mutant {TOUR_MUTANT}, which does not exist"
         ))
     })?;
-    match &edit::build_mutant(&mut Tree::open(root, &course.files)?, mutant.change(), "job-0")?[..]
-    {
+    let mut tree = Tree::open(root, &course.files)?;
+    let suites = edit::build_mutant(&mut tree, mutant.change(), "job-0")?;
+    match &suites[..] {
         [suite, ..] => suite.binary.copy_to(program).map(drop),
         [] => Err(CliError::failed("the package has no scenarios, so there is nothing to show")),
     }

@@ -4,6 +4,8 @@
 //! stub, so one build serves all steps. After a step, the functions named in that step and in all
 //! earlier steps and parts are implemented. A function that students come back to is replaced by
 //! its version in `grading/drafts.toml` until they do.
+//!
+//! Each stub and each draft has a *switch*: a name that the variable lists while it is in use.
 
 use super::BOOK_DIR;
 use crate::attempt::{self, Limits};
@@ -47,16 +49,9 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
     let parts = StudentFiles::parse(&text(files, student_files::PATH))?.parts;
     let SwitchedFiles { texts, mut switches } = insert_switches(files)?;
     let mut tree = Tree::open(root, files)?;
-    let mut suites = Vec::new();
-    for package in fingerprint::packages(files) {
-        match tree.build_with(&texts, &package, &format!("switched-{package}"))? {
-            BuildOutcome::Suites(built) => suites.extend(built),
-            BuildOutcome::CompileError(errors) => {
-                return Err(CliError::failed(format!("{DRAFTS_PATH} does not compile:\n{errors}")));
-            }
-        }
-    }
+    let suites = build_all_packages(&mut tree, &texts)?;
 
+    // Go through the course with all switches on at first, and turn them off step by step.
     let mut mismatches = Vec::new();
     for part in parts {
         let page = format!("{BOOK_DIR}src/{}.md", part.lab);
@@ -70,16 +65,22 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
                 mismatches.push(format!("{page}: after \"{}\", {problem}", step.title));
             };
             for switch in &step.finishes {
-                if !switches.remove(switch) && switch.starts_with("draft") {
+                let was_on = switches.remove(switch);
+                if !was_on && switch.starts_with("draft") {
                     report(format!("{DRAFTS_PATH} lacks the {switch}"));
                 }
             }
+
+            // Compare what the step claims with the tests that failed before it.
             let still_failing = failing_tests(&suites, &failing, &switches)?;
             for name in &failing {
                 let is_named = step.tests.iter().any(|test| name.starts_with(test));
-                match (is_named != step.is_inverted, still_failing.get(name)) {
-                    (true, Some(cause)) => report(format!("{name} does not pass yet: {cause}")),
-                    (false, None) => report(format!("{name} passes, but is not listed")),
+                let should_pass = if step.is_inverted { !is_named } else { is_named };
+                match still_failing.get(name) {
+                    Some(cause) if should_pass => {
+                        report(format!("{name} does not pass yet: {cause}"))
+                    }
+                    None if !should_pass => report(format!("{name} passes, but is not listed")),
                     _ => {}
                 }
             }
@@ -87,6 +88,23 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
         }
     }
     Ok(mismatches)
+}
+
+/// Builds the tests of every package, with these files replaced.
+fn build_all_packages(
+    tree: &mut Tree<'_>,
+    texts: &BTreeMap<String, String>,
+) -> Result<Vec<Suite>, CliError> {
+    let mut suites = Vec::new();
+    for package in fingerprint::packages(tree.files()) {
+        match tree.build_with(texts, &package, &format!("switched-{package}"))? {
+            BuildOutcome::Suites(built) => suites.extend(built),
+            BuildOutcome::CompileError(errors) => {
+                return Err(CliError::failed(format!("{DRAFTS_PATH} does not compile:\n{errors}")));
+            }
+        }
+    }
+    Ok(suites)
 }
 
 fn text(files: &Files, path: &str) -> String {
@@ -97,33 +115,38 @@ fn text(files: &Files, path: &str) -> String {
 fn steps(part: &str, page: &str) -> Vec<Step> {
     let section =
         page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
-    let code_spans = |text: &str| -> Vec<String> {
-        text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
-    };
-    let mut steps = Vec::new();
-    for text in section.unwrap_or_default().split("\n### ") {
-        let title = text.lines().next().unwrap_or_default().to_owned();
-        let mut step = Step { title, ..Step::default() };
-        for item in text.lines().filter(|line| line.starts_with("- `")) {
-            let head = item.split(':').next().unwrap_or_default();
-            let mut functions = code_spans(head);
-            let is_again = head.contains("`, again");
-            if is_again {
-                functions.truncate(1);
-            }
-            let kind = if is_again { "draft" } else { "stub" };
-            step.finishes.extend(functions.iter().map(|function| switch(kind, part, function)));
-        }
-        if let Some((_, rest)) = text.split_once("**Passes now:** ") {
-            let claim = rest.split("\n\n").next().unwrap_or_default();
-            step.tests = code_spans(claim);
-            step.is_inverted = claim.starts_with("everything else") || claim.starts_with("all but");
-        }
-        if !step.finishes.is_empty() {
-            steps.push(step);
+    let texts = section.unwrap_or_default().split("\n### ");
+    texts.map(|text| parse_step(part, text)).filter(|step| !step.finishes.is_empty()).collect()
+}
+
+/// Parses the text of a step, which starts with its title.
+fn parse_step(part: &str, text: &str) -> Step {
+    let title = text.lines().next().unwrap_or_default().to_owned();
+    let mut step = Step { title, ..Step::default() };
+
+    // A list item names functions before its colon. With ", again", students come back to the
+    // first one and replace its draft.
+    for item in text.lines().filter(|line| line.starts_with("- `")) {
+        let head = item.split(':').next().unwrap_or_default();
+        let functions = code_spans(head);
+        if head.contains("`, again") {
+            step.finishes.extend(functions.first().map(|function| switch("draft", part, function)));
+        } else {
+            step.finishes.extend(functions.iter().map(|function| switch("stub", part, function)));
         }
     }
-    steps
+
+    if let Some((_, rest)) = text.split_once("**Passes now:** ") {
+        let claim = rest.split("\n\n").next().unwrap_or_default();
+        step.tests = code_spans(claim);
+        step.is_inverted = claim.starts_with("everything else") || claim.starts_with("all but");
+    }
+    step
+}
+
+/// Returns the pieces of text between backticks.
+fn code_spans(text: &str) -> Vec<String> {
+    text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
 /// Returns the name of a switch.

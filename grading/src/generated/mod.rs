@@ -32,14 +32,7 @@ use run::Outcome;
 pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let sources = Sources::read(&course.workspace.root, &course.files)?;
-    let is_selected = |generated: &GeneratedMutant| {
-        // The sample and its explanations cover only the labs that have a fixed design.
-        let is_sampled = [RAFT, SERVICES].contains(&generated.package.as_str());
-        generated.is_student_code
-            && (arguments.only.is_empty() && is_sampled
-                || arguments.only.iter().any(|filter| generated.matches(filter)))
-    };
-    let selected = sources.generate(is_selected)?;
+    let selected = sources.generate(|mutant| is_selected(mutant, &arguments.only))?;
     if selected.is_empty() {
         return Err(CliError::usage(format!(
             "no function or part is named {}; expected a part such as lab2a or a function such as \
@@ -48,6 +41,8 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let explanations = Explanations::load(&course.files)?;
+
+    // Run each mutant against the scenarios of its own package.
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let mut rows: Vec<(GeneratedMutant, Outcome)> = Vec::new();
     for package in sources::packages(&selected) {
@@ -55,34 +50,21 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
             selected.iter().filter(|mutant| mutant.package == package).cloned().collect();
         rows.extend(run_all(&mut tree, &sources, &explanations, arguments, &package, generated)?);
     }
-    // The services build on Raft and exercise more of it than its own tests do. In addition,
-    // students write some Raft functions in lab 3.
+
+    // Run the survivors in Raft's code against the other package too. The services exercise more of
+    // Raft than its own tests do, and students write some Raft functions in lab 3.
     for (package, other_package) in [(RAFT, SERVICES), (SERVICES, RAFT)] {
-        let is_missed = |(generated, outcome): &&(GeneratedMutant, Outcome)| {
-            generated.package == package
-                && generated.path.starts_with(RAFT)
-                && matches!(outcome, Outcome::Survived { .. })
-                && explanations.reason_for(generated, &sources).is_none()
-        };
-        let missed: Vec<GeneratedMutant> =
-            rows.iter().filter(is_missed).map(|(generated, _)| generated.clone()).collect();
-        if missed.is_empty() || arguments.own_part {
-            continue;
-        }
-        for (generated, outcome) in
-            run_all(&mut tree, &sources, &explanations, arguments, other_package, missed)?
-        {
-            let is_same = |row: &&mut (GeneratedMutant, Outcome)| {
-                (&row.0.path, &row.0.mutant) == (&generated.path, &generated.mutant)
-            };
-            if let (Some(row), Outcome::Killed(_)) = (rows.iter_mut().find(is_same), &outcome) {
-                row.1 = outcome;
-            }
+        let missed = missed_in_raft(&rows, package, &sources, &explanations);
+        if !missed.is_empty() && !arguments.own_part {
+            let reruns =
+                run_all(&mut tree, &sources, &explanations, arguments, other_package, missed)?;
+            record_kills(&mut rows, reruns);
         }
     }
+
     if arguments.format == Format::Json {
-        for row in &rows {
-            println!("{}", table::json(&row.0, &row.1, &sources, &explanations));
+        for (mutant, outcome) in &rows {
+            println!("{}", table::json(mutant, outcome, &sources, &explanations));
         }
     }
     if arguments.format == Format::Human {
@@ -92,6 +74,53 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         check(&rows, &sources, &explanations)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns whether a mutant changes the students' code and matches one of the `--only` filters.
+fn is_selected(mutant: &GeneratedMutant, filters: &[String]) -> bool {
+    if !mutant.is_student_code {
+        return false;
+    }
+    if filters.is_empty() {
+        // The sample and its explanations cover only the labs that have a fixed design.
+        return [RAFT, SERVICES].contains(&mutant.package.as_str());
+    }
+    filters.iter().any(|filter| mutant.matches(filter))
+}
+
+/// Returns the package's mutants of Raft's code that survived and are not known to be harmless.
+fn missed_in_raft(
+    rows: &[(GeneratedMutant, Outcome)],
+    package: &str,
+    sources: &Sources,
+    explanations: &Explanations,
+) -> Vec<GeneratedMutant> {
+    let mut missed = Vec::new();
+    for (mutant, outcome) in rows {
+        if mutant.package == package
+            && mutant.path.starts_with(RAFT)
+            && matches!(outcome, Outcome::Survived { .. })
+            && explanations.reason_for(mutant, sources).is_none()
+        {
+            missed.push(mutant.clone());
+        }
+    }
+    missed
+}
+
+/// Replaces the outcomes of the mutants that were killed when they ran again.
+fn record_kills(rows: &mut [(GeneratedMutant, Outcome)], reruns: Vec<(GeneratedMutant, Outcome)>) {
+    for (rerun, new_outcome) in reruns {
+        if !matches!(new_outcome, Outcome::Killed(_)) {
+            continue;
+        }
+        let row = rows
+            .iter_mut()
+            .find(|(other, _)| other.path == rerun.path && other.mutant == rerun.mutant);
+        if let Some((_, outcome)) = row {
+            *outcome = new_outcome;
+        }
+    }
 }
 
 /// Fails if a mutant has no verdict, or survives without an entry in `grading/harmless.toml`.
@@ -138,6 +167,7 @@ fn run_all(
             suite.scenarios.retain(|scenario| !scenario.seeded && parts.contains(&scenario.part));
         }
     }
+
     let runner = run::Runner::new(&suites, sources, arguments)?;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let numbered_mutants: Vec<(usize, GeneratedMutant)> = (1..).zip(mutants).collect();

@@ -45,6 +45,19 @@ pub(super) enum Outcome {
     NotJudged(Box<Finding>),
 }
 
+/// A batch of runs. A mutant goes through the stages in order, until a run fails.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The fast scenarios with the first seed.
+    FirstSeed,
+    /// The fast scenarios with the other seeds below [`IDENTICAL_SEEDS`].
+    InitialSeeds,
+    /// The slow scenarios, which have no seeds.
+    Slow,
+    /// The fast scenarios with all remaining seeds.
+    RemainingSeeds,
+}
+
 /// Runs mutants.
 #[derive(Debug)]
 pub(super) struct Runner<'a> {
@@ -56,11 +69,11 @@ pub(super) struct Runner<'a> {
     own_part: bool,
     /// The parts whose scenarios also start real servers.
     real_disk_parts: BTreeSet<String>,
-    /// The trace hash of each of the reference's runs.
+    /// The trace hash of each of the reference's runs, by scenario and seed.
     reference: BTreeMap<(String, u64), String>,
     /// The markers of the blocks that each scenario enters.
     covered_blocks: BTreeMap<String, BTreeSet<String>>,
-    /// The number of mutants each scenario has caught, per function.
+    /// The number of mutants caught so far, by function and scenario.
     kill_counts: Mutex<BTreeMap<(String, String), usize>>,
 }
 
@@ -73,42 +86,20 @@ impl<'a> Runner<'a> {
     ) -> Result<Runner<'a>, CliError> {
         let GeneratedArguments { full, own_part, .. } = *arguments;
         let seeds = if own_part { 1 } else { arguments.seeds.get() };
-        let mut reference = BTreeMap::new();
-        let mut covered = BTreeMap::new();
-        for Suite { binary, scenarios } in suites {
-            let names = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
-            let seeds = Seeds::UpTo(seeds);
-            let traces = Traces::Failing { hashes: true };
-            let request = Request { names, seeds, jobs: default_jobs(), traces };
-            let mut failure = None;
-            binary.run(&request, |line| {
-                if line.verdict != RunVerdict::Pass {
-                    failure.get_or_insert(format!("{} with seed {}", line.scenario, line.seed));
-                }
-                reference.insert((line.scenario, line.seed), line.hash.unwrap_or_default());
-            })?;
-            if let Some(failure) = failure {
-                return Err(CliError::failed(format!(
-                    "the reference fails {failure}, so no mutant was compared with it"
-                )));
-            }
-        }
+        let reference = reference_hashes(suites, seeds)?;
 
-        // A scenario that never enters a block cannot catch a change to it.
-        let scenarios: Vec<(&Suite, &Listed)> = suites
-            .iter()
-            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario)))
-            .collect();
-        let probe = |_, (suite, scenario): &(&Suite, &Listed)| {
-            Ok((
-                scenario.name.clone(),
-                covered_blocks(&suite.binary, &scenario.name, Seeds::UpTo(seeds))?,
-            ))
+        // Find the blocks that each scenario enters. It cannot catch a change to any other.
+        let mut covered = BTreeMap::new();
+        let scenarios = attempt::all_scenarios(suites);
+        let probe = |_, (binary, scenario): &(&Binary, &Listed)| {
+            let blocks = covered_blocks(binary, &scenario.name, Seeds::UpTo(seeds))?;
+            Ok((scenario.name.clone(), blocks))
         };
         let bar = parallel::progress_bar(scenarios.len(), "scenarios");
         parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
             covered.insert(name, marks);
         })?;
+
         let parts = scenarios.iter().filter_map(|(_, scenario)| sources.part(&scenario.part));
         let real_disk_parts = parts.filter(|part| part.real_disk).map(|part| part.lab.clone());
         Ok(Runner {
@@ -137,34 +128,25 @@ impl<'a> Runner<'a> {
             let (quick_scenarios, slow_scenarios) = self.prioritize(scenarios, mutant);
             let initial_seeds = self.seeds.min(IDENTICAL_SEEDS);
             let stages = [
-                (&quick_scenarios, 0..1),
-                (&quick_scenarios, 1..initial_seeds),
-                (&slow_scenarios, 0..1),
-                (&quick_scenarios, initial_seeds..self.seeds),
+                (Stage::FirstSeed, &quick_scenarios, 0..1),
+                (Stage::InitialSeeds, &quick_scenarios, 1..initial_seeds),
+                (Stage::Slow, &slow_scenarios, 0..1),
+                (Stage::RemainingSeeds, &quick_scenarios, initial_seeds..self.seeds),
             ];
-            for (stage, (names, seeds)) in stages.into_iter().enumerate() {
-                if names.is_empty() || seeds.is_empty() || is_harmless && stage > 0 && !self.full {
-                    continue;
-                }
-                // A mutant that behaves the same for a few seeds nearly always does so for all. Lab
-                // 5 is an exception, because traces do not show disk contents.
-                if stage > 1
-                    && differing_runs.is_empty()
-                    && !self.full
-                    && !self.own_part
-                    && !self.real_disk_parts.contains(&mutant.lab)
-                {
+
+            for (stage, names, seeds) in stages {
+                if is_harmless && !self.full && stage != Stage::FirstSeed {
                     break;
                 }
+                let is_late = matches!(stage, Stage::Slow | Stage::RemainingSeeds);
+                if is_late && differing_runs.is_empty() && self.trusts_identical_traces(mutant) {
+                    break;
+                }
+                if names.is_empty() || seeds.is_empty() {
+                    continue;
+                }
                 if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differing_runs)? {
-                    if !finding.kills() {
-                        return Ok(Outcome::NotJudged(Box::new(finding)));
-                    }
-                    let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");
-                    *kill_counts
-                        .entry((mutant.function.clone(), finding.scenario.clone()))
-                        .or_default() += 1;
-                    return Ok(Outcome::Killed(Box::new(finding)));
+                    return Ok(self.record_finding(mutant, finding));
                 }
             }
         }
@@ -172,6 +154,24 @@ impl<'a> Runner<'a> {
             differing_runs: differing_runs.len(),
             first_difference: differing_runs.into_iter().next(),
         })
+    }
+
+    /// Returns whether the later stages may be skipped if a mutant's first traces match the
+    /// reference's. It then nearly always matches with all seeds, except in lab 5, because traces
+    /// do not show disk contents.
+    fn trusts_identical_traces(&self, mutant: &GeneratedMutant) -> bool {
+        !self.full && !self.own_part && !self.real_disk_parts.contains(&mutant.lab)
+    }
+
+    /// Returns the outcome for a finding. A kill is counted, so that its scenario runs earlier for
+    /// the next mutants of this function.
+    fn record_finding(&self, mutant: &GeneratedMutant, finding: Finding) -> Outcome {
+        if !finding.kills() {
+            return Outcome::NotJudged(Box::new(finding));
+        }
+        let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");
+        *kill_counts.entry((mutant.function.clone(), finding.scenario.clone())).or_default() += 1;
+        Outcome::Killed(Box::new(finding))
     }
 
     /// Runs these scenarios with these seeds until one fails, and records the runs whose traces
@@ -233,32 +233,63 @@ impl<'a> Runner<'a> {
         scenarios: &[Listed],
         mutant: &GeneratedMutant,
     ) -> (Vec<String>, Vec<String>) {
-        let kill_counts = self.kill_counts.lock().expect("counting does not panic");
-        let kill_count_of = |name: &str| {
-            kill_counts.get(&(mutant.function.clone(), name.to_owned())).copied().unwrap_or(0)
-        };
-        // Until a run enters the changed block, a mutant behaves like the reference.
-        let reaches_change = |scenario: &&Listed| {
-            // Real servers run as separate programs, which do not contain the mutants.
-            (!self.real_disk_parts.contains(&scenario.part) || mutant.lab == scenario.part)
-                && self
-                    .covered_blocks
-                    .get(&scenario.name)
-                    .is_some_and(|marks| marks.contains(&mutant.block))
-        };
         let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) = scenarios
             .iter()
-            .filter(reaches_change)
-            .filter(|scenario| !self.own_part || scenario.part == mutant.lab)
+            .filter(|scenario| self.is_relevant(scenario, mutant))
             .partition(|scenario| attempt::is_slow(scenario));
+
+        // Sort by the number of kills in this function, and then put the mutant's own part first.
+        let kill_counts = self.kill_counts.lock().expect("counting does not panic");
         quick_scenarios.sort_by_key(|scenario| {
-            (std::cmp::Reverse(kill_count_of(&scenario.name)), scenario.part != mutant.lab)
+            let kills = kill_counts.get(&(mutant.function.clone(), scenario.name.clone()));
+            (std::cmp::Reverse(kills.copied().unwrap_or(0)), scenario.part != mutant.lab)
         });
-        let names_of = |scenarios: Vec<&Listed>| {
-            scenarios.into_iter().map(|scenario| scenario.name.clone()).collect()
-        };
-        (names_of(quick_scenarios), names_of(slow_scenarios))
+        (names_of(&quick_scenarios), names_of(&slow_scenarios))
     }
+
+    /// Returns whether a scenario is worth running on this mutant.
+    fn is_relevant(&self, scenario: &Listed, mutant: &GeneratedMutant) -> bool {
+        // Real servers run as separate programs, which do not contain other parts' mutants.
+        let needs_same_part = self.own_part || self.real_disk_parts.contains(&scenario.part);
+        if needs_same_part && scenario.part != mutant.lab {
+            return false;
+        }
+        // Until a run enters the changed block, a mutant behaves like the reference.
+        self.covered_blocks.get(&scenario.name).is_some_and(|blocks| blocks.contains(&mutant.block))
+    }
+}
+
+fn names_of(scenarios: &[&Listed]) -> Vec<String> {
+    scenarios.iter().map(|scenario| scenario.name.clone()).collect()
+}
+
+/// Runs the reference, which must pass, and returns the trace hashes by scenario and seed.
+fn reference_hashes(
+    suites: &[Suite],
+    seeds: u64,
+) -> Result<BTreeMap<(String, u64), String>, CliError> {
+    let mut hashes = BTreeMap::new();
+    for Suite { binary, scenarios } in suites {
+        let request = Request {
+            names: scenarios.iter().map(|scenario| scenario.name.clone()).collect(),
+            seeds: Seeds::UpTo(seeds),
+            jobs: default_jobs(),
+            traces: Traces::Failing { hashes: true },
+        };
+        let mut failure = None;
+        binary.run(&request, |line| {
+            if line.verdict != RunVerdict::Pass {
+                failure.get_or_insert(format!("{} with seed {}", line.scenario, line.seed));
+            }
+            hashes.insert((line.scenario, line.seed), line.hash.unwrap_or_default());
+        })?;
+        if let Some(failure) = failure {
+            return Err(CliError::failed(format!(
+                "the reference fails {failure}, so no mutant was compared with it"
+            )));
+        }
+    }
+    Ok(hashes)
 }
 
 /// Returns the run after `last_run`, that is, the run the program failed to finish.

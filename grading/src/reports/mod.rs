@@ -14,7 +14,7 @@ mod sentences;
 use crate::attempt::Limits;
 use crate::bench::{self, Course};
 use crate::cli::ReportsArguments;
-use crate::combined;
+use crate::combined::{self, CombinedProgram};
 use crate::corpus::{self, Mutant};
 use crate::edit;
 use crate::parallel;
@@ -25,7 +25,7 @@ use labs::run::Suite;
 use labs::targets::{Request, Seeds, Termination, Traces};
 use mutants::tree::Tree;
 use scenario::line::{RunLine, RunVerdict};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;
 
@@ -48,6 +48,12 @@ struct ReportFile {
     scenario: Option<String>,
 }
 
+/// A report as the code produces it now, and the file in which it belongs.
+struct Report {
+    file: ReportFile,
+    content: String,
+}
+
 /// Runs the command.
 pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
@@ -55,65 +61,91 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
         return sentences::main(&course.files, file);
     }
     let mutants = selected_mutants(&course.files, arguments)?;
-    let root = &course.workspace.root;
+    let generator = Generator::new(&course, &mutants, arguments)?;
+
+    // Write the reports that have changed or, with `--check`, print how they differ.
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    let mut tree = Tree::open(root, &course.files)?;
-    let changes = Vec::from_iter(mutants.iter().map(Mutant::change));
-    let mut programs = Vec::new();
-    for package in corpus::packages(mutants.iter().map(|mutant| &mutant.package)) {
-        programs.extend(combined::build(&mut tree, &course.files, &package, &changes)?);
-    }
-    let traces = tree.root().with_file_name("traces");
-    let tree = Mutex::new(tree);
-    let generate_reports = |job: usize, mutant: &Mutant, suites: &[Suite]| {
-        // Two mutants may fail the same run of a scenario, so each job has its own directory for
-        // traces.
-        let traces = format!("{}-{job}", traces.display());
-        let suites = Vec::from_iter(
-            suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)),
-        );
-        let texts = selected_reports(&course.files, mutant, arguments.scenario.as_deref())
-            .into_iter()
-            .map(|text| {
-                let report = report(&suites, mutant, select_run(&text, arguments.check))?;
-                Ok((text, format!("{}\n{report}", header(mutant))))
-            });
-        texts.collect::<Result<Vec<(ReportFile, String)>, CliError>>()
-    };
-    let work = |job: usize, mutant: &Mutant| {
-        if let Some((suites, _)) = programs.iter().find_map(|program| program.mutant(&mutant.id)) {
-            let texts = generate_reports(job, mutant, &suites)?;
-            // A combined program has the wrong line numbers.
-            if !texts.iter().any(|(_, text)| text.contains(".rs:")) {
-                return Ok(texts);
-            }
-        }
-        generate_reports(job, mutant, &build(&tree, job, mutant)?)
-    };
+    let bar = parallel::progress_bar(mutants.len(), "reports");
+    let work = |job: usize, mutant: &Mutant| generator.reports(job, mutant);
     let mut changed = Vec::new();
     let mut first_error = None;
-    parallel::for_each(
-        jobs,
-        &mutants,
-        &parallel::progress_bar(mutants.len(), "reports"),
-        work,
-        |texts| {
-            for (text, new) in
-                texts.into_iter().filter(|(text, new)| text.old_content.as_ref() != Some(new))
-            {
-                if arguments.check {
-                    println!("{}", difference(&text, &new));
-                } else if let Err(error) = write(root, &text, &new) {
-                    first_error.get_or_insert(error);
-                }
-                changed.push(text.name);
+    parallel::for_each(jobs, &mutants, &bar, work, |reports| {
+        for Report { file, content } in reports {
+            if file.old_content.as_ref() == Some(&content) {
+                continue;
             }
-        },
-    )?;
-    first_error.map_or_else(
-        || Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")),
-        Err,
-    )
+            if arguments.check {
+                println!("{}", difference(&file, &content));
+            } else if let Err(error) = write(&course.workspace.root, &file, &content) {
+                first_error.get_or_insert(error);
+            }
+            changed.push(file.name);
+        }
+    })?;
+
+    if let Some(error) = first_error {
+        return Err(error);
+    }
+    Ok(update_status::finish(&changed, arguments.check, "cargo kit reports"))
+}
+
+/// Builds and runs mutants to obtain their reports. All jobs share it.
+struct Generator<'a> {
+    files: &'a Files,
+    arguments: &'a ReportsArguments,
+    combined: Vec<CombinedProgram>,
+    /// Where the other mutants are built, one at a time.
+    tree: Mutex<Tree<'a>>,
+    /// The common prefix of the jobs' trace directories.
+    traces: PathBuf,
+}
+
+impl<'a> Generator<'a> {
+    /// Builds as many of the mutants together as possible.
+    fn new(
+        course: &'a Course,
+        mutants: &[Mutant],
+        arguments: &'a ReportsArguments,
+    ) -> Result<Generator<'a>, CliError> {
+        let files = &course.files;
+        let mut tree = Tree::open(&course.workspace.root, files)?;
+        let changes = Vec::from_iter(mutants.iter().map(Mutant::change));
+        let mut combined = Vec::new();
+        for package in corpus::packages(mutants.iter().map(|mutant| &mutant.package)) {
+            combined.extend(combined::build(&mut tree, files, &package, &changes)?);
+        }
+        let traces = tree.root().with_file_name("traces");
+        Ok(Generator { files, arguments, combined, tree: Mutex::new(tree), traces })
+    }
+
+    /// Returns a mutant's reports.
+    fn reports(&self, job: usize, mutant: &Mutant) -> Result<Vec<Report>, CliError> {
+        // Use a combined program unless a report cites source lines, which it numbers wrongly.
+        if let Some((suites, _)) =
+            self.combined.iter().find_map(|program| program.mutant(&mutant.id))
+        {
+            let reports = self.run(job, mutant, &suites)?;
+            if !reports.iter().any(|report| report.content.contains(".rs:")) {
+                return Ok(reports);
+            }
+        }
+        self.run(job, mutant, &build(&self.tree, job, mutant)?)
+    }
+
+    /// Runs the mutant's program for each of its selected reports.
+    fn run(&self, job: usize, mutant: &Mutant, suites: &[Suite]) -> Result<Vec<Report>, CliError> {
+        // Give each job its own trace directory, because two mutants may fail the same run.
+        let traces = format!("{}-{job}", self.traces.display());
+        let suites: Vec<Suite> =
+            suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)).collect();
+
+        let mut reports = Vec::new();
+        for file in selected_reports(self.files, mutant, self.arguments.scenario.as_deref()) {
+            let text = report(&suites, mutant, select_run(&file, self.arguments.check))?;
+            reports.push(Report { file, content: format!("{}\n{text}", header(mutant)) });
+        }
+        Ok(reports)
+    }
 }
 
 /// Returns the requested mutants; without `--only`, those that have a report.
@@ -130,34 +162,45 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
             mutant.id
         )));
     }
-    let without_report = mutants
-        .iter()
-        .find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
-    match (without_report, mutants.is_empty()) {
-        (Some(mutant), _) => Err(CliError::usage(format!(
+    if arguments.check
+        && let Some(mutant) =
+            mutants.iter().find(|mutant| existing_reports(files, &mutant.id).is_empty())
+    {
+        return Err(CliError::usage(format!(
             "{REPORTS_DIR} has no report for {id}; create it with `cargo kit reports --only {id}`",
             id = mutant.id
-        ))),
-        (None, true) => Err(CliError::usage(format!(
-            "{REPORTS_DIR} has no reports; select mutants with --only"
-        ))),
-        (None, false) => Ok(mutants),
+        )));
     }
+    if mutants.is_empty() {
+        return Err(CliError::usage(format!(
+            "{REPORTS_DIR} has no reports; select mutants with --only"
+        )));
+    }
+    Ok(mutants)
 }
 
 /// Returns the existing reports for a mutant.
 fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
-    let to_report_file = |(path, bytes): (&String, &Vec<u8>)| {
-        let name = path.strip_prefix(REPORTS_DIR)?.strip_prefix('/')?.strip_suffix(".txt")?;
-        let old = String::from_utf8_lossy(bytes).into_owned();
-        let scenario = parse_run(&old).map(|(scenario, _)| scenario.to_owned());
-        (mutant_of(name) == id).then(|| ReportFile {
-            name: name.to_owned(),
-            old_content: Some(old),
-            scenario,
-        })
-    };
-    files.iter().filter_map(to_report_file).collect()
+    let mut reports = Vec::new();
+    for (path, bytes) in files {
+        if let Some(name) = report_name(path)
+            && mutant_of(name) == id
+        {
+            let content = String::from_utf8_lossy(bytes).into_owned();
+            let scenario = parse_run(&content).map(|(scenario, _)| scenario.to_owned());
+            reports.push(ReportFile {
+                name: name.to_owned(),
+                old_content: Some(content),
+                scenario,
+            });
+        }
+    }
+    reports
+}
+
+/// Returns the file name without its extension, if the path is that of a report.
+fn report_name(path: &str) -> Option<&str> {
+    path.strip_prefix(REPORTS_DIR)?.strip_prefix('/')?.strip_suffix(".txt")
 }
 
 /// Returns the mutant id for a report file name.
@@ -173,7 +216,9 @@ fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> V
         Some(scenario) if !reports.is_empty() => format!("{}.{scenario}", mutant.id),
         _ => mutant.id.clone(),
     };
-    reports.retain(|text| scenario.is_none() || text.scenario.as_deref() == scenario);
+    if scenario.is_some() {
+        reports.retain(|file| file.scenario.as_deref() == scenario);
+    }
     if reports.is_empty() {
         reports.push(ReportFile { name, old_content: None, scenario: scenario.map(str::to_owned) });
     }
@@ -273,15 +318,16 @@ fn first_failure_report(
             )));
         }
     }
-    let failed = lines.into_iter().find(|line| line.verdict != RunVerdict::Pass);
-    Ok(failed.map(|line| {
-        let report = line.report.unwrap_or_default();
-        let folder = line.trace.as_deref().and_then(|path| Path::new(path).parent());
-        let report = folder.map_or(report.clone(), |folder| {
-            report.replace(&folder.display().to_string(), TRACES_DIR)
-        });
-        format!("{}\n", report.trim_end())
-    }))
+    let Some(failed) = lines.into_iter().find(|line| line.verdict != RunVerdict::Pass) else {
+        return Ok(None);
+    };
+
+    // Show the trace in the directory where a student would find it.
+    let mut report = failed.report.unwrap_or_default();
+    if let Some(folder) = failed.trace.as_deref().and_then(|path| Path::new(path).parent()) {
+        report = report.replace(&folder.display().to_string(), TRACES_DIR);
+    }
+    Ok(Some(format!("{}\n", report.trim_end())))
 }
 
 fn write(root: &Path, file: &ReportFile, new: &str) -> Result<(), CliError> {
@@ -296,10 +342,11 @@ fn difference(file: &ReportFile, new: &str) -> String {
     let old: Vec<&str> = file.old_content.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
     let prefix_len = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
-    let tail = old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev());
-    let tail = tail.take_while(|(left, right)| left == right).count();
+    let from_end = old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev());
+    let suffix_len = from_end.take_while(|(left, right)| left == right).count();
+
     let format_side = |sign: char, lines: &[&str]| {
-        let lines = lines[prefix_len..lines.len() - tail].iter();
+        let lines = lines[prefix_len..lines.len() - suffix_len].iter();
         lines.map(|line| format!("\n{sign} {line}")).collect::<String>()
     };
     format!(

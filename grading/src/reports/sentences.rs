@@ -16,6 +16,8 @@ use std::process::ExitCode;
 /// problem earlier.
 pub const KIT_ONLY_FILES: [&str; 2] =
     ["labs/monitors/src/raft/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
+/// Shorter strings are not treated as messages.
+const MIN_WORDS: usize = 4;
 /// Maximum number of characters that a single message placeholder can match.
 const MAX_PLACEHOLDER_CHARS: usize = 250;
 
@@ -55,15 +57,7 @@ pub fn untriggered_messages(
 ) -> anyhow::Result<(usize, Vec<String>)> {
     let mut count = 0;
     let mut untriggered = Vec::new();
-    let is_scenario_source = |path: &str| {
-        (path.contains("/tests/labs/")
-            || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
-            && path.ends_with(".rs")
-    };
-    for (path, source) in files
-        .iter()
-        .filter(|(path, _)| is_scenario_source(path) && !KIT_ONLY_FILES.contains(&&***path))
-    {
+    for (path, source) in files.iter().filter(|(path, _)| is_scenario_source(path)) {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()
             .map_err(|error| anyhow!("{path} is not valid Rust: {error}"))?;
@@ -79,28 +73,42 @@ pub fn untriggered_messages(
     Ok((count, untriggered))
 }
 
+/// Returns whether a file can contain messages that a planted bug should trigger.
+fn is_scenario_source(path: &str) -> bool {
+    let has_expectations = path.contains("/tests/labs/")
+        || path.starts_with("labs/monitors/")
+        || path.starts_with("labs/adversary/");
+    has_expectations && path.ends_with(".rs") && !KIT_ONLY_FILES.contains(&path)
+}
+
 /// Collects the messages of every function that calls `unmet`.
 fn collect(tokens: TokenStream, messages: &mut Vec<String>) {
-    let mut in_function = false;
+    // The first braces after `fn` are the function's body. Other braces may contain functions.
+    let mut in_signature = false;
     for token in tokens {
         match token {
-            TokenTree::Ident(name) if name == "fn" => in_function = true,
+            TokenTree::Ident(name) if name == "fn" => in_signature = true,
             TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
-                if std::mem::take(&mut in_function) {
-                    let mut names = Vec::new();
-                    let mut strings = Vec::new();
-                    flatten(group.stream(), &mut names, &mut strings);
-                    let is_message =
-                        |text: &String| text.ends_with('.') && text.split_whitespace().count() >= 4;
-                    if names.iter().any(|name| name == "unmet") {
-                        messages.extend(strings.into_iter().filter(is_message));
-                    }
+                if in_signature {
+                    collect_from_body(group.stream(), messages);
                 } else {
                     collect(group.stream(), messages);
                 }
+                in_signature = false;
             }
             _ => {}
         }
+    }
+}
+
+/// If a function calls `unmet`, collects those of its strings that are sentences.
+fn collect_from_body(body: TokenStream, messages: &mut Vec<String>) {
+    let mut names = Vec::new();
+    let mut strings = Vec::new();
+    flatten(body, &mut names, &mut strings);
+    if names.iter().any(|name| name == "unmet") {
+        strings.retain(|text| text.ends_with('.') && text.split_whitespace().count() >= MIN_WORDS);
+        messages.extend(strings);
     }
 }
 
@@ -111,10 +119,9 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
             TokenTree::Group(group) => flatten(group.stream(), names, strings),
             TokenTree::Ident(name) => names.push(name.to_string()),
             TokenTree::Literal(literal) => {
-                strings.extend(
-                    syn::parse_str::<syn::LitStr>(&literal.to_string())
-                        .map(|literal| literal.value()),
-                );
+                if let Ok(string) = syn::parse_str::<syn::LitStr>(&literal.to_string()) {
+                    strings.push(string.value());
+                }
             }
             TokenTree::Punct(_) => {}
         }
@@ -131,18 +138,21 @@ fn literal_parts(message: &str) -> Vec<&str> {
     pieces.filter(|piece| !piece.trim().is_empty()).collect()
 }
 
+/// Returns whether the text contains these pieces of a message, with placeholders between them.
 fn occurs_in(text: &str, pieces: &[&str]) -> bool {
     let Some((first, rest)) = pieces.split_first() else { return true };
-    text.match_indices(first).any(|(offset, _)| {
-        let mut after = &text[offset + first.len()..];
-        rest.iter().all(|piece| match after.find(piece) {
-            Some(offset) if offset <= MAX_PLACEHOLDER_CHARS => {
-                after = &after[offset + piece.len()..];
-                true
-            }
-            _ => false,
-        })
-    })
+    text.match_indices(first).any(|(offset, _)| continues_with(&text[offset + first.len()..], rest))
+}
+
+/// Returns whether the text starts with these pieces, each after at most one placeholder's text.
+fn continues_with(mut text: &str, pieces: &[&str]) -> bool {
+    for piece in pieces {
+        match text.find(piece) {
+            Some(offset) if offset <= MAX_PLACEHOLDER_CHARS => text = &text[offset + piece.len()..],
+            _ => return false,
+        }
+    }
+    true
 }
 
 /// Returns the text on one line, regardless of how it was wrapped.

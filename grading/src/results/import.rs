@@ -3,8 +3,8 @@
 use super::{MutantResult, Origin, ResultsByPackage, SoakResult, VariantResult};
 use super::{replace, retain_results};
 use crate::bench::Course;
-use crate::corpus;
-use crate::json_lines::Line;
+use crate::corpus::{self, Mutant, Variant};
+use crate::json_lines::{Header, Line, MutantLine, VariantLine};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::many_seeds::soak::{FORMAT_VERSION, Report};
@@ -21,65 +21,107 @@ pub fn lines(
     file: &Path,
     all_results: &mut ResultsByPackage,
 ) -> Result<(), CliError> {
-    // Checking the edits takes a second, and a file usually has results of only one kind.
-    let (mut mutants, mut variants) = (Vec::new(), Vec::new());
-    let mut origins = BTreeMap::new();
-    for (number, line) in (1..).zip(read(file)?.lines()) {
-        let format_error = |reason: &str| {
-            wrong_format_error(
-                file,
-                "cargo kit … --format json",
-                &format!("line {number}: {reason}"),
-            )
-        };
-        let origin = |package: &String| {
-            origins
-                .get(package)
-                .ok_or_else(|| format_error("missing header line before the results"))
-        };
-        let unknown_id_error =
-            |id: &str| format_error(&format!("{id} is not in grading/mutants or grading/variants"));
-        match serde_json::from_str(line).map_err(|error| format_error(&error.to_string()))? {
-            Line::Matrix(header) | Line::Variants(header) => {
-                if header.command.contains("--scenario") {
-                    return Err(format_error(
-                        "it covers only some scenarios; run the command without --scenario",
-                    ));
-                }
-                let (commit, tests) = (header.commit.as_deref(), header.scenarios.len());
-                let origin = Origin::new(&course.workspace.root, header.command, commit, tests);
-                origins.insert(header.package, origin);
-            }
-            Line::Mutant(line) => {
-                if mutants.is_empty() {
-                    mutants = corpus::mutants(&course.files)?;
-                }
-                let mutant = mutants
-                    .iter()
-                    .find(|mutant| mutant.id == line.id)
-                    .ok_or_else(|| unknown_id_error(&line.id))?;
-                // The mutant may have moved from another package.
-                for results in all_results.values_mut() {
-                    retain_results(&mut results.mutants, |id| id != line.id);
-                }
-                let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
-                replace(results, origin(&line.package)?, MutantResult::new(&line, mutant));
-            }
-            Line::Variant(line) => {
-                if variants.is_empty() {
-                    variants = corpus::variants(&course.files)?;
-                }
-                let variant = variants
-                    .iter()
-                    .find(|variant| variant.id == line.id)
-                    .ok_or_else(|| unknown_id_error(&line.id))?;
-                let results = &mut all_results.entry(line.package.clone()).or_default().variants;
-                replace(results, origin(&line.package)?, VariantResult::new(&line, variant));
-            }
+    let mut importer = Importer {
+        course,
+        file,
+        origins: BTreeMap::new(),
+        mutants: Vec::new(),
+        variants: Vec::new(),
+        line_number: 0,
+    };
+    for text in read(file)?.lines() {
+        importer.line_number += 1;
+        match serde_json::from_str(text).map_err(|error| importer.error(&error.to_string()))? {
+            Line::Matrix(header) | Line::Variants(header) => importer.add_header(header)?,
+            Line::Mutant(line) => importer.add_mutant(&line, all_results)?,
+            Line::Variant(line) => importer.add_variant(&line, all_results)?,
             Line::End { .. } => {}
         }
     }
     Ok(())
+}
+
+/// The state of [`lines`].
+struct Importer<'a> {
+    course: &'a Course,
+    file: &'a Path,
+    /// The current line of the file, counted from 1.
+    line_number: usize,
+    /// The origin of each package's results, from its latest header line.
+    origins: BTreeMap<String, Origin>,
+    /// Loaded on first use, because checking the edits takes a second, and a file usually has
+    /// results for either mutants or variants.
+    mutants: Vec<Mutant>,
+    /// Loaded on first use too.
+    variants: Vec<Variant>,
+}
+
+impl Importer<'_> {
+    fn add_header(&mut self, header: Header) -> Result<(), CliError> {
+        if header.command.contains("--scenario") {
+            return Err(
+                self.error("it covers only some scenarios; run the command without --scenario")
+            );
+        }
+        let root = &self.course.workspace.root;
+        let origin =
+            Origin::new(root, header.command, header.commit.as_deref(), header.scenarios.len());
+        self.origins.insert(header.package, origin);
+        Ok(())
+    }
+
+    fn add_mutant(
+        &mut self,
+        line: &MutantLine,
+        all_results: &mut ResultsByPackage,
+    ) -> Result<(), CliError> {
+        if self.mutants.is_empty() {
+            self.mutants = corpus::mutants(&self.course.files)?;
+        }
+        let Some(mutant) = self.mutants.iter().find(|mutant| mutant.id == line.id) else {
+            return Err(self.unknown_id_error(&line.id));
+        };
+
+        // Remove its result from every package, because it may have moved from another one.
+        for results in all_results.values_mut() {
+            retain_results(&mut results.mutants, |id| id != line.id);
+        }
+        let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
+        replace(results, self.origin(&line.package)?, MutantResult::new(line, mutant));
+        Ok(())
+    }
+
+    fn add_variant(
+        &mut self,
+        line: &VariantLine,
+        all_results: &mut ResultsByPackage,
+    ) -> Result<(), CliError> {
+        if self.variants.is_empty() {
+            self.variants = corpus::variants(&self.course.files)?;
+        }
+        let Some(variant) = self.variants.iter().find(|variant| variant.id == line.id) else {
+            return Err(self.unknown_id_error(&line.id));
+        };
+
+        let results = &mut all_results.entry(line.package.clone()).or_default().variants;
+        replace(results, self.origin(&line.package)?, VariantResult::new(line, variant));
+        Ok(())
+    }
+
+    fn origin(&self, package: &str) -> Result<&Origin, CliError> {
+        self.origins
+            .get(package)
+            .ok_or_else(|| self.error("missing header line before the results"))
+    }
+
+    fn unknown_id_error(&self, id: &str) -> CliError {
+        self.error(&format!("{id} is not in grading/mutants or grading/variants"))
+    }
+
+    fn error(&self, reason: &str) -> CliError {
+        let reason = format!("line {}: {reason}", self.line_number);
+        wrong_format_error(self.file, "cargo kit … --format json", &reason)
+    }
 }
 
 /// Adds the report of `cargo labs soak`.
@@ -98,10 +140,13 @@ pub fn soak(
     if report.soak_report != FORMAT_VERSION {
         return Err(format_error("it was written by a different version"));
     }
+
+    // The report does not record its command, so reconstruct it.
     let labs: String = report.labs.iter().map(|lab| format!(" {lab}")).collect();
     let from = if report.from == 0 { String::new() } else { format!(" --from {}", report.from) };
     let command = format!("cargo labs soak{labs}{from} --seeds {}", report.seeds);
     let origin = Origin::new(&course.workspace.root, command, report.commit.as_deref(), 0);
+
     for totals in report.scenarios {
         let package = package_of(&course.files, &totals.name)
             .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;

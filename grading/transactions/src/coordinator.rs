@@ -26,6 +26,7 @@ pub(crate) enum Command {
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Coordinator {
+    /// The transactions that have begun but not ended, with their changes.
     open: BTreeMap<Txn, Amounts>,
     decisions: BTreeMap<Txn, Decision>,
 }
@@ -62,17 +63,20 @@ fn split(changes: &Amounts) -> BTreeMap<usize, Amounts> {
     parts
 }
 
+/// Clients for all Raft groups.
 #[derive(Clone)]
 struct Groups {
     coordinator: Client<Coordinator>,
     shards: [Client<Shard>; 2],
 }
 
+/// Starts a replica of the coordinator, and a task that completes open transactions while it leads.
 pub(crate) fn start(node: &Node) {
     let replica = Replica::<Coordinator>::start(node, &COORDINATOR);
     let shards = SHARDS.map(|group| Client::new(node, &group));
     let groups = Groups { coordinator: Client::new(node, &COORDINATOR), shards };
     tokio::spawn(async move {
+        // The transactions for which this server has started a task.
         let mut started = BTreeSet::new();
         loop {
             sleep(POLL_INTERVAL).await;
@@ -86,10 +90,14 @@ pub(crate) fn start(node: &Node) {
 }
 
 impl Groups {
+    /// Runs both phases of a transaction.
     #[instrument(skip(self, changes))]
     async fn complete(self, txn: Txn, changes: Amounts) {
+        // Phase 1: collect the votes, and propose a decision. Another leader's may be there first.
         let proposal = self.collect_votes(txn, &changes).await;
         let decision = self.coordinator.execute(Command::Decide(txn, proposal)).await;
+
+        // Phase 2: tell the shards the decision that is in the log.
         let commit = decision.flatten().is_some();
         for shard in split(&changes).into_keys() {
             self.shards[shard].execute(shard::Command::Finish { txn, commit }).await;
@@ -97,6 +105,7 @@ impl Groups {
         self.coordinator.execute(Command::End(txn)).await;
     }
 
+    /// Asks the shards to prepare. Returns their balances if all vote yes in time.
     async fn collect_votes(&self, txn: Txn, changes: &Amounts) -> Decision {
         let mut votes = JoinSet::new();
         for (shard, part) in split(changes) {

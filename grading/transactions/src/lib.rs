@@ -60,6 +60,7 @@ impl Bank {
     /// or would be overdrawn.
     #[instrument(skip(self, changes))]
     pub async fn run(&self, txn: Txn, changes: Amounts) -> Decision {
+        // Repeat `Begin` until it returns the decision. A repetition changes nothing.
         let operation = async {
             loop {
                 match self.coordinator.execute(Command::Begin(txn, changes.clone())).await {

@@ -25,20 +25,25 @@ pub fn rules() -> Vec<Rule> {
     ]
 }
 
+/// Checks that all shards of a committed transaction prepared it before the decision.
 fn check_unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
     let mut checked = BTreeSet::new();
     for decision in trace.named("Decided") {
         let txn: u64 = decision.get("txn")?;
-        if !decision.get::<bool>("commit")? || !checked.insert(txn) {
+        // Every replica records the decision, so check only the first record.
+        if !decision.get::<bool>("commit")? || checked.contains(&txn) {
             continue;
         }
+        checked.insert(txn);
+
         let mut voters = BTreeSet::new();
         for vote in trace.named("Prepared").filter(|vote| trace.happened_before(vote, decision)) {
             if vote.get::<u64>("txn")? == txn {
                 voters.insert(vote.get::<u8>("shard")?);
             }
         }
-        let (votes, shards) = (voters.len(), decision.get::<usize>("shards")?);
+        let votes = voters.len();
+        let shards: usize = decision.get("shards")?;
         if votes < shards {
             let node = decision.node;
             let message = format!("{node} committed txn={txn} with {votes} of {shards} yes votes.");
@@ -58,10 +63,12 @@ impl Model for Accounts {
     type Output = Amounts;
 
     fn apply(&mut self, changes: &Amounts) -> Amounts {
-        let change = |(account, amount): (&u8, &i64)| {
+        let mut old_balances = Amounts::new();
+        for (account, amount) in changes {
             let balance = self.0.entry(*account).or_insert(INITIAL_BALANCE);
-            (*account, std::mem::replace(balance, *balance + amount))
-        };
-        changes.iter().map(change).collect()
+            old_balances.insert(*account, *balance);
+            *balance += amount;
+        }
+        old_balances
     }
 }

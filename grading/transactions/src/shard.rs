@@ -36,11 +36,14 @@ impl Shard {
         self.prepared.values().any(|changes| changes.contains_key(&account))
     }
 
+    /// Votes on a transaction. A yes vote locks its accounts and returns their balances.
     fn prepare(&mut self, txn: Txn, changes: &Amounts) -> Option<Amounts> {
-        // A request that the coordinator has given up on can arrive after the abort.
+        // Vote no on a finished transaction. A request that timed out can arrive after the abort.
         if self.finished.contains(&txn) {
             return None;
         }
+
+        // Vote no if an account is locked or would be overdrawn, but repeat an earlier yes vote.
         let is_possible = |(account, amount): (&u8, &i64)| {
             !self.is_locked(*account) && self.balance(*account) + amount >= 0
         };
@@ -52,12 +55,15 @@ impl Shard {
         Some(changes.keys().map(|account| (*account, self.balance(*account))).collect())
     }
 
+    /// Releases the locks of a transaction, and applies its changes if it has committed.
     fn finish(&mut self, txn: Txn, commit: bool) {
         self.finished.insert(txn);
         let Some(changes) = self.prepared.remove(&txn) else { return };
         info!(txn, shard = changes.keys().next().map(|account| account % 2), commit, "Finished");
-        for (account, amount) in changes.into_iter().filter(|_| commit) {
-            *self.totals.entry(account).or_default() += amount;
+        if commit {
+            for (account, amount) in changes {
+                *self.totals.entry(account).or_default() += amount;
+            }
         }
     }
 }

@@ -34,17 +34,11 @@ const STARTER_README: &str = "labs/starter/src/added/README.md";
 const FIRST_CHAPTER: &str = "labs/book/src/start.md";
 
 pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result<()> {
-    let mut pages = reading_order(&course.files)?;
-    let first_chapter = pages.iter().position(|path| path.starts_with(STUDENTS_DIR));
-    pages.insert(first_chapter.unwrap_or(1), STARTER_README.to_owned());
-    pages.retain(|path| {
-        arguments.only.is_empty() || arguments.only.iter().any(|prefix| path.starts_with(prefix))
-    });
-    pages.retain(|path| !arguments.quick || path == README);
-    ensure!(!pages.is_empty(), "no page is selected; pass a path such as --only {INSTRUCTORS_DIR}");
-
+    let pages = selected_pages(&course.files, arguments)?;
     let folder = bench::temporary_directory()?;
     let reader = Reader::new(course, folder.path().join("my course"), arguments.quick)?;
+
+    // The kit and the starters that it generates are public.
     let starter = starter::generate(&reader.checkout, &Handout::default())?;
     let mut privacy = PrivacyCheck::default();
     privacy.allow(&course.files);
@@ -54,6 +48,7 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
         &Handout { through: Some("lab1"), ..Handout::default() },
     )?);
 
+    // Follow the pages, and collect what each leaves behind for the privacy check.
     let mut failures = Vec::new();
     let mut has_starters = false;
     for path in &pages {
@@ -63,14 +58,11 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
             eprintln!("error: {error:#}");
             failures.push(error.to_string());
         }
-        // Several pages create a starter in the same place.
-        let entries = fs::read_dir(&reader.home)?.flatten();
-        let starters = Vec::from_iter(
-            entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("starter")),
-        );
+        let starters = reader.starters()?;
         for entry in &starters {
-            privacy
-                .add_starter(format!("{} of {path}", entry.file_name().display()), &entry.path())?;
+            let name = format!("{} of {path}", entry.file_name().display());
+            privacy.add_starter(name, &entry.path())?;
+            // Remove it, because several pages create a starter in the same place.
             fs::remove_dir_all(entry.path())?;
         }
         if !starters.is_empty() {
@@ -94,6 +86,23 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
     }
     println!("All steps succeeded.");
     Ok(())
+}
+
+/// Returns the paths of the pages to follow, in order.
+fn selected_pages(files: &Files, arguments: &BookArguments) -> anyhow::Result<Vec<String>> {
+    // Students read the starter's README before their book.
+    let mut pages = reading_order(files)?;
+    let first_chapter = pages.iter().position(|path| path.starts_with(STUDENTS_DIR));
+    pages.insert(first_chapter.unwrap_or(1), STARTER_README.to_owned());
+
+    if !arguments.only.is_empty() {
+        pages.retain(|path| arguments.only.iter().any(|prefix| path.starts_with(prefix)));
+    }
+    if arguments.quick {
+        pages.retain(|path| path == README);
+    }
+    ensure!(!pages.is_empty(), "no page is selected; pass a path such as --only {INSTRUCTORS_DIR}");
+    Ok(pages)
 }
 
 /// Checks without a build that every command block is run or marked, and that the pages' changes
@@ -124,11 +133,16 @@ fn text<'a>(files: &'a Files, path: &str) -> anyhow::Result<&'a str> {
     Ok(std::str::from_utf8(files.get(path).with_context(|| format!("{path} does not exist"))?)?)
 }
 
+/// Returns the README and the pages that the books' tables of contents link to.
 fn reading_order(files: &Files) -> anyhow::Result<Vec<String>> {
     let mut pages = vec![README.to_owned()];
     for folder in [INSTRUCTORS_DIR, STUDENTS_DIR, MANUAL_DIR] {
-        let links = text(files, &format!("{folder}SUMMARY.md"))?.split("](").skip(1);
-        pages.extend(links.filter_map(|rest| Some(format!("{folder}{}", rest.split_once(')')?.0))));
+        let contents = text(files, &format!("{folder}SUMMARY.md"))?;
+        for link in contents.split("](").skip(1) {
+            if let Some((target, _)) = link.split_once(')') {
+                pages.push(format!("{folder}{target}"));
+            }
+        }
     }
     pages.sort_by_key(|path| path == EXTENSION_GUIDE);
     Ok(pages)
@@ -168,7 +182,7 @@ impl Reader<'_> {
         let checkout = home.join("raftlab");
         files::write(&course.files, &checkout)?;
         for path in course.files.keys() {
-            // With the original's times, a quick run can use its build.
+            // Copy the modification times, so that a quick run can reuse the original's build.
             let original = fs::metadata(course.workspace.root.join(path))?;
             let copy = File::options().append(true).open(checkout.join(path))?;
             copy.set_modified(original.modified()?)?;
@@ -183,15 +197,23 @@ impl Reader<'_> {
         Ok(Reader { course, home, checkout, is_quick })
     }
 
+    /// Returns the starters that the pages have created next to the checkout.
+    fn starters(&self) -> anyhow::Result<Vec<fs::DirEntry>> {
+        let entries = fs::read_dir(&self.home)?.flatten();
+        Ok(entries
+            .filter(|entry| entry.file_name().to_string_lossy().starts_with("starter"))
+            .collect())
+    }
+
     fn open_terminal(&self) -> anyhow::Result<Terminal> {
         let quote = |path: &Path| shell_word(&path.to_string_lossy()).into_owned();
-        let target = match self.is_quick {
-            true => format!(
-                "export CARGO_TARGET_DIR={}",
-                quote(&labs::targets::directory(&self.course.workspace.root))
-            ),
-            false => String::new(),
+        let target = if self.is_quick {
+            let directory = labs::targets::directory(&self.course.workspace.root);
+            format!("export CARGO_TARGET_DIR={}", quote(&directory))
+        } else {
+            String::new()
         };
+
         // Nothing that a page installs or configures may end up in the user's home directory.
         // Git before 2.32 ignores `GIT_CONFIG_GLOBAL`, so its settings are in the environment.
         let profile = format!(
@@ -242,23 +264,25 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Carries out a page's steps. Students' pages work in a starter, and others in the checkout.
     fn follow(&self, path: &str) -> anyhow::Result<()> {
         let mut terminal = self.open_terminal()?;
-        if path.starts_with(STUDENTS_DIR) {
+        let is_for_students = path.starts_with(STUDENTS_DIR);
+        let root = if is_for_students { self.home.join("student") } else { self.checkout.clone() };
+        if is_for_students {
             terminal.run(
                 "[ -d ../student ] || cargo labs starter --out ../student && cd ../student",
                 None,
             )?;
             if path != FIRST_CHAPTER {
-                self.solve(&self.home.join("student"))?;
+                self.solve(&root)?;
             }
         }
 
         for (line, step) in page::steps(text(&self.course.files, path)?).context(path.to_owned())? {
             let location = format!("{path}:{line}");
             let Step::Run { command, failure } = step else {
-                let student = path.starts_with(STUDENTS_DIR).then(|| self.home.join("student"));
-                edit(student.as_ref().unwrap_or(&self.checkout), &step).context(location)?;
+                edit(&root, &step).context(location)?;
                 continue;
             };
             let shorter =

@@ -25,46 +25,69 @@ pub(super) enum Step<'a> {
     Run { command: &'a str, failure: Option<&'a str> },
 }
 
+/// What a sentence such as ``New file `PATH`:`` says to do with the next block.
+enum FileTarget<'a> {
+    New(&'a str),
+    Append(&'a str),
+}
+
+impl FileTarget<'_> {
+    fn parse(line: &str) -> Option<FileTarget<'_>> {
+        if let Some(rest) = line.strip_prefix("New file `") {
+            return rest.split('`').next().map(FileTarget::New);
+        }
+        line.strip_prefix("Append to `")?.split('`').next().map(FileTarget::Append)
+    }
+}
+
 /// Returns the page's steps with their line numbers.
 pub(super) fn steps(page: &str) -> anyhow::Result<Vec<(usize, Step<'_>)>> {
     let mut steps = Vec::new();
-    let mut file = None;
-    let mut previous = "";
+    let mut file_target = None;
+    let mut previous_line = "";
     let mut lines = (1..).zip(page.lines());
     while let Some((number, line)) = lines.next() {
         let line = line.trim();
-        let marker = std::mem::replace(&mut previous, line);
-        if let Some(rest) = line.strip_prefix("New file `") {
-            file = rest.split('`').next().map(|path| (path, false));
-        } else if let Some(rest) = line.strip_prefix("Append to `") {
-            file = rest.split('`').next().map(|path| (path, true));
-        }
-        steps.extend(
-            comment(line, "test").map(|command| (number, Step::Run { command, failure: None })),
-        );
+        // If this line opens a block, the line above may say how to treat it.
+        let marker = previous_line;
+        previous_line = line;
 
-        let Some(language) = line.strip_prefix("```") else { continue };
+        if let Some(target) = FileTarget::parse(line) {
+            file_target = Some(target);
+        }
+        if let Some(command) = comment(line, "test") {
+            steps.push((number, Step::Run { command, failure: None }));
+        }
+
+        // Read a code block up to its closing fence. It uses up the file target.
+        let Some(info) = line.strip_prefix("```") else { continue };
+        let language = info.split(',').next().unwrap_or_default();
         let block: Vec<(usize, &str)> =
             lines.by_ref().take_while(|(_, line)| line.trim() != "```").collect();
         let text = block.iter().map(|(_, line)| format!("{line}\n")).collect();
-        match (file.take(), language.split(',').next().unwrap_or_default()) {
-            _ if comment(marker, "not run").is_some() => {}
-            (Some((path, false)), _) => steps.push((number, Step::Write { path, text })),
-            (Some((path, true)), _) => steps.push((number, Step::Append { path, text })),
-            (None, "diff") => steps.push((number, Step::Apply(text))),
-            (None, "sh") => {
+        let target = file_target.take();
+        if comment(marker, "not run").is_some() {
+            continue;
+        }
+
+        match target {
+            Some(FileTarget::New(path)) => steps.push((number, Step::Write { path, text })),
+            Some(FileTarget::Append(path)) => steps.push((number, Step::Append { path, text })),
+            None if language == "diff" => steps.push((number, Step::Apply(text))),
+            None if language == "sh" => {
                 for (index, (number, command)) in block.iter().enumerate() {
-                    let failure = comment(marker, "fails").filter(|_| index + 1 == block.len());
+                    let is_last = index + 1 == block.len();
+                    let failure = if is_last { comment(marker, "fails") } else { None };
                     steps.push((*number, Step::Run { command: command.trim(), failure }));
                 }
             }
-            (None, language) if OTHER_LANGUAGES.contains(&language) => {
+            None if OTHER_LANGUAGES.contains(&language) => {
                 ensure!(
                     !text.starts_with("cargo "),
                     "line {number}: this block has commands; mark it as `sh`"
                 );
             }
-            _ => bail!(
+            None => bail!(
                 "line {number}: mark this block as `sh` if it has commands, and otherwise as `text`"
             ),
         }

@@ -1,8 +1,8 @@
 //! Searches starters and bundles for the content of the files that the pages' commands left in the
 //! checkout.
 //!
-//! Private is whatever was not there at the start. The search does not use the definition of the
-//! kit's files, which is what it tests.
+//! A line is private if it was not in the checkout at the start. The search deliberately ignores
+//! the list of the kit's files, because that list is what it tests.
 
 use anyhow::ensure;
 use labs::files::{self, Files};
@@ -35,25 +35,17 @@ impl PrivacyCheck {
         self.public_lines.extend(files.values().flat_map(|bytes| lines(bytes)).map(<[u8]>::to_vec));
     }
 
-    /// Adds the files in a checkout. Those that are named like the `starter`'s are copies of it,
-    /// unless they are Rust files, and zip files are bundles.
+    /// Adds the files in a checkout. Zip files are bundles, which students get. The lines of other
+    /// files are private, unless they are allowed or the file is a copy of one in the `starter`.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read.
     pub fn add_checkout(&mut self, root: &Path, starter: &Files) -> anyhow::Result<()> {
         for path in files::paths_below(root)? {
             let bytes = std::fs::read(root.join(&path))?;
-            let mut suffixes =
-                path.match_indices('/').map(|(index, _)| &path[index + 1..]).chain([path.as_str()]);
-            let is_copy = |suffix: &str| {
-                suffix == labs::upgrade::kit_record::PATH
-                    || starter
-                        .get(suffix)
-                        .is_some_and(|original| !suffix.ends_with(".rs") || *original == bytes)
-            };
             if path.ends_with(".zip") {
                 self.published.insert(path.clone(), unzip(&bytes)?);
-            } else if !suffixes.any(is_copy) {
+            } else if !is_copy_of_starter_file(&path, &bytes, starter) {
                 let private = lines(&bytes).filter(|line| !self.public_lines.contains(*line));
                 self.private_lines.extend(private.map(|line| (line.to_vec(), path.clone())));
             }
@@ -82,15 +74,9 @@ impl PrivacyCheck {
         let mut leaks = Vec::new();
         for (name, files) in &self.published {
             for (path, bytes) in files {
-                // A bundle's settings repeat the rubric and the kit's version, but must not repeat
-                // a seed.
-                let is_searched =
-                    |line: &&[u8]| !path.ends_with("bundle.json") || line.starts_with(b"\"first\"");
-                let source =
-                    lines(bytes).filter(is_searched).find_map(|line| self.private_lines.get(line));
-                leaks.extend(
-                    source.map(|source| format!("{path} in {name} contains a line of {source}")),
-                );
+                if let Some(source) = self.find_private_source(path, bytes) {
+                    leaks.push(format!("{path} in {name} contains a line of {source}"));
+                }
             }
         }
         ensure!(leaks.is_empty(), "students would get private data:\n{}", leaks.join("\n"));
@@ -100,6 +86,33 @@ impl PrivacyCheck {
             self.private_lines.len()
         ))
     }
+
+    /// Returns a private file with which this published file shares a line.
+    fn find_private_source(&self, path: &str, bytes: &[u8]) -> Option<&String> {
+        // In a bundle's settings, search only the lines with a seed. The others repeat the rubric
+        // and the kit's version, as they should.
+        let is_settings = path.ends_with("bundle.json");
+        lines(bytes)
+            .filter(|line| !is_settings || line.starts_with(b"\"first\""))
+            .find_map(|line| self.private_lines.get(line))
+    }
+}
+
+/// Returns whether a file's path ends with that of a file in the starter. A Rust file must also
+/// have the same content.
+fn is_copy_of_starter_file(path: &str, bytes: &[u8], starter: &Files) -> bool {
+    let suffixes = path.match_indices('/').map(|(index, _)| &path[index + 1..]);
+    for suffix in suffixes.chain([path]) {
+        if suffix == labs::upgrade::kit_record::PATH {
+            return true;
+        }
+        if let Some(original) = starter.get(suffix)
+            && (!suffix.ends_with(".rs") || original == bytes)
+        {
+            return true;
+        }
+    }
+    false
 }
 
 fn unzip(bytes: &[u8]) -> anyhow::Result<Files> {
