@@ -90,6 +90,8 @@ where
             text: summarize(&request),
         };
         let sent = recorder.record(event, None, None);
+
+        // Record a failure unless a reply arrives, even if the caller drops this future.
         let mut failure = FailureGuard {
             recorder,
             to,
@@ -97,28 +99,46 @@ where
             send_stamp: sent,
             error: Some("the caller gave up".to_owned()),
         };
-        let result = async {
-            // The request comes first, because the simulation takes the first byte for the method.
-            let body = encode(&(&request, events::current_span(), timeout));
-            let wire = self.network.wire_to(to, std::any::type_name::<Request>(), &method);
-            let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
-            let reply = tokio::time::timeout(timeout.duration(), call)
-                .await
-                .or(Err(RpcError::DeadlineExceeded))??;
-            let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
-            let text = summarize(&response);
-            let event = Event::RpcRecv { from: to, method: method.clone(), is_reply: true, text };
-            recorder.record(event, None, reply.stamp);
-            Ok(response)
-        };
-        let result = result.await;
-        failure.error = result.as_ref().err().map(|error| match error {
-            RpcError::Server(error) => error.detail.clone(),
-            RpcError::DeadlineExceeded => "timed out".to_owned(),
-            RpcError::Send(error) => error.to_string(),
-            error => error.to_string(),
-        });
+        let result = self.exchange(&request, &method, sent, timeout).await;
+        failure.error = result.as_ref().err().map(describe_error);
         result
+    }
+}
+
+impl<Request: Serialize, Response: DeserializeOwned + Debug> Stub<Request, Response> {
+    /// Sends the request that was recorded as `sent`, waits for the reply, and records that.
+    async fn exchange(
+        &self,
+        request: &Request,
+        method: &str,
+        sent: Stamp,
+        timeout: Timeout,
+    ) -> Result<Response, RpcError> {
+        // The request comes first, because the simulation takes the first byte for the method.
+        let body = encode(&(request, events::current_span(), timeout));
+        let wire = self.network.wire_to(self.to, std::any::type_name::<Request>(), method);
+        let call = wire.call(Packet { from: self.recorder.node(), stamp: Some(sent), body });
+        let reply = match tokio::time::timeout(timeout.duration(), call).await {
+            Ok(reply) => reply?,
+            Err(_) => return Err(RpcError::DeadlineExceeded),
+        };
+
+        let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
+        let text = summarize(&response);
+        let event =
+            Event::RpcRecv { from: self.to, method: method.to_owned(), is_reply: true, text };
+        self.recorder.record(event, None, reply.stamp);
+        Ok(response)
+    }
+}
+
+/// Returns the cause of a failed call, for the trace.
+fn describe_error(error: &RpcError) -> String {
+    match error {
+        RpcError::Server(error) => error.detail.clone(),
+        RpcError::DeadlineExceeded => "timed out".to_owned(),
+        RpcError::Send(error) => error.to_string(),
+        error => error.to_string(),
     }
 }
 
@@ -168,9 +188,12 @@ where
                 text: summarize(&request),
             };
             let received = recorder.record(event, None, packet.stamp);
+
+            // Run the handler in the caller's span, with the request as the cause of its events.
             let handler =
                 service.serve(timeout.context(), request).instrument(events::continue_span(span));
             let response = labrpc::with_cause(received, handler).await?;
+
             let event =
                 Event::RpcSend { to: from, method, is_reply: true, text: summarize(&response) };
             let stamp = Some(recorder.record(event, None, Some(received)));
@@ -192,25 +215,35 @@ fn method_name(request: &impl RequestName) -> String {
 /// `Vote(true)`.
 fn summarize(message: &dyn Debug) -> String {
     // Formatting stops at the limit, so a large message costs no more than a small one.
-    let mut writer = LimitedWriter(String::new());
+    let mut writer = LimitedWriter::default();
     let is_complete = write!(writer, "{message:?}").is_ok();
-    let text = writer.0.trim_start_matches(|character| !matches!(character, '(' | '{'));
-    let text =
-        text.get(1..text.len().saturating_sub(usize::from(is_complete))).unwrap_or_default().trim();
+
+    // Remove the name and the brackets. Incomplete text has no closing bracket.
+    let text = writer.text.trim_start_matches(|character| !matches!(character, '(' | '{'));
+    let end = if is_complete { text.len().saturating_sub(1) } else { text.len() };
+    let text = text.get(1..end).unwrap_or_default().trim();
+
     if is_complete && text.chars().count() <= MAX_MESSAGE_CHARS {
         return text.to_owned();
     }
     text.chars().take(MAX_MESSAGE_CHARS - 1).chain(['…']).collect()
 }
 
-struct LimitedWriter(String);
+/// Collects formatted text, and fails once it has more than the trace can show.
+#[derive(Default)]
+struct LimitedWriter {
+    text: String,
+}
 
 impl Write for LimitedWriter {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.0.extend(text.chars().take(2 * MAX_MESSAGE_CHARS));
-        // Room for characters of four bytes, and for the method's name.
-        if self.0.len() > 5 * MAX_MESSAGE_CHARS || text.chars().nth(2 * MAX_MESSAGE_CHARS).is_some()
-        {
+    fn write_str(&mut self, piece: &str) -> fmt::Result {
+        // Both limits leave room for the method's name. A character has up to four bytes.
+        const MAX_PIECE_CHARS: usize = 2 * MAX_MESSAGE_CHARS;
+        const MAX_TOTAL_BYTES: usize = 5 * MAX_MESSAGE_CHARS;
+
+        self.text.extend(piece.chars().take(MAX_PIECE_CHARS));
+        let is_truncated = piece.chars().nth(MAX_PIECE_CHARS).is_some();
+        if is_truncated || self.text.len() > MAX_TOTAL_BYTES {
             return Err(fmt::Error);
         }
         Ok(())

@@ -25,11 +25,13 @@ pub(crate) enum Timeout {
 }
 
 impl Timeout {
+    /// Returns the time limit for a call with this context.
     pub(crate) fn of(context: &Context) -> Timeout {
         if u128::from(context.trace_context.trace_id) == mark(context.deadline) {
             return Timeout::Default;
         }
-        // Rounding hides the real time that has passed where the simulation cannot replace the clock.
+        // Round up to milliseconds. This hides the real time that has passed on platforms where the
+        // simulation cannot replace the clock.
         let left = context.deadline.saturating_duration_since(Instant::now());
         Timeout::Millis(u64::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX))
     }
@@ -41,17 +43,24 @@ impl Timeout {
         }
     }
 
+    /// Returns a context with this time limit, starting now.
     pub(crate) fn context(self) -> Context {
         let mut context = labrpc::context();
         context.deadline = Instant::now() + self.duration();
-        let is_default = matches!(self, Timeout::Default);
-        context.trace_context.trace_id = if is_default { mark(context.deadline) } else { 0 }.into();
+        let trace_id = match self {
+            Timeout::Default => mark(context.deadline),
+            Timeout::Millis(_) => 0,
+        };
+        context.trace_context.trace_id = trace_id.into();
         context
     }
 }
 
-/// Returns a different number for each deadline. It is 1 for that of `labrpc::context`, and never 0.
+/// Returns the trace ID that marks a deadline as the default one. It differs for each deadline, so
+/// changing the deadline invalidates it. It is 1 for that of `labrpc::context`, and never 0.
 fn mark(deadline: Instant) -> u128 {
+    // An `Instant` has no numeric value, so encode its distance from a fixed one: in the low 64
+    // bits if it is later, and in the high ones if it is earlier.
     let base = labrpc::context().deadline;
     let later = deadline.saturating_duration_since(base).as_nanos();
     let earlier = base.saturating_duration_since(deadline).as_nanos();

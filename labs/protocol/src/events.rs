@@ -29,13 +29,21 @@ pub const STATE_TARGET: &str = "raftlab::state";
 /// Returns the recorder of the node whose code is running.
 type RecorderSource = Rc<dyn Fn() -> Option<Recorder>>;
 
+/// The recording state of one thread.
 #[derive(Default)]
 struct State {
     source: Option<RecorderSource>,
     spans: BTreeMap<u64, OpenSpan>,
     last_id: u64,
-    /// The spans that have been entered, and by which node, innermost last.
-    entered_spans: Vec<(Option<Node>, u64)>,
+    /// The spans that have been entered, innermost last.
+    entered_spans: Vec<EnteredSpan>,
+}
+
+/// A span, and the node that was running when it was entered.
+#[derive(PartialEq, Eq)]
+struct EnteredSpan {
+    node: Option<Node>,
+    id: u64,
 }
 
 impl State {
@@ -59,6 +67,7 @@ impl State {
     }
 }
 
+/// A span to which a handle or a child span still refers.
 struct OpenSpan {
     metadata: &'static Metadata<'static>,
     /// The recorder of the node that created it, unless it continues a caller's span.
@@ -104,7 +113,7 @@ pub fn record_by_default(recorder: Recorder) {
     });
 }
 
-/// Returns the first line of the trace of a run with so many servers.
+/// Returns the first line of the trace of a run with this many servers.
 pub fn header(run: RunId, servers: u8) -> Header {
     let servers: Vec<Server> = (1..=servers).map(Server).collect();
     Header {
@@ -119,8 +128,12 @@ pub fn header(run: RunId, servers: u8) -> Header {
     }
 }
 
+/// Returns the recorder of the node whose code is running.
 fn recorder() -> Option<Recorder> {
-    STATE.try_with(|state| state.borrow().source.clone()).ok()??()
+    // The state may already be destroyed if the thread is exiting.
+    let result = STATE.try_with(|state| state.borrow().source.clone());
+    let Ok(Some(source)) = result else { return None };
+    source()
 }
 
 /// Returns the innermost span of the running node. If a guard is held across an `await`, other
@@ -128,13 +141,16 @@ fn recorder() -> Option<Recorder> {
 fn innermost_span() -> Option<u64> {
     let node = Some(recorder()?.node());
     STATE.with_borrow(|State { entered_spans, .. }| {
-        let mut entries = entered_spans.iter().enumerate();
-        let innermost = entries
-            .rfind(|(index, entry)| entry.0 == node && !entered_spans[..*index].contains(entry));
-        innermost.map(|(_, (_, id))| *id)
+        for (index, entry) in entered_spans.iter().enumerate().rev() {
+            if entry.node == node && !entered_spans[..index].contains(entry) {
+                return Some(entry.id);
+            }
+        }
+        None
     })
 }
 
+/// Calls `action` on a span, if it is still open.
 fn with_span<T>(id: &Id, action: impl FnOnce(&mut OpenSpan) -> T) -> Option<T> {
     STATE.try_with(|state| state.borrow_mut().spans.get_mut(&id.into_u64()).map(action)).ok()?
 }
@@ -151,10 +167,14 @@ pub(crate) struct CallerSpan {
 pub(crate) fn current_span() -> CallerSpan {
     let id = innermost_span();
     STATE.with_borrow(|state| {
-        let names = state.scope(id).flat_map(|span| &span.late_fields);
-        let value = |name| state.scope(id).find_map(|span| span.fields.get(name));
-        let late_fields = names.filter_map(|name| Some((name.clone(), value(name)?.to_string())));
-        CallerSpan { start: state.start(id), late_fields: late_fields.collect() }
+        let mut late_fields = Vec::new();
+        for name in state.scope(id).flat_map(|span| &span.late_fields) {
+            // The innermost span with a field of this name has its current value.
+            if let Some(value) = state.scope(id).find_map(|span| span.fields.get(name)) {
+                late_fields.push((name.clone(), value.to_string()));
+            }
+        }
+        CallerSpan { start: state.start(id), late_fields }
     })
 }
 
@@ -203,6 +223,7 @@ impl Subscriber for RecordingSubscriber {
             return;
         }
 
+        // The event inherits the fields of its spans, and its own take precedence.
         let parent =
             if event.is_contextual() { innermost_span() } else { event.parent().map(Id::into_u64) };
         let (span, mut fields) =
@@ -221,6 +242,8 @@ impl Subscriber for RecordingSubscriber {
         let mut collector = FieldCollector::default();
         attributes.record(&mut collector);
         let fields = collector.fields;
+
+        // Find the parent, and hold a reference that keeps it open.
         let parent = if attributes.is_contextual() {
             innermost_span().map(Id::from_u64)
         } else {
@@ -228,7 +251,9 @@ impl Subscriber for RecordingSubscriber {
         };
         let parent = parent.map(|parent| self.clone_span(&parent).into_u64());
 
-        let recorder = recorder().filter(|_| metadata.target() != module_path!());
+        // Record the start, except for the spans of `continue_span`, which started on another node.
+        let continues_caller = metadata.target() == module_path!();
+        let recorder = if continues_caller { None } else { recorder() };
         let start = recorder.as_ref().map(|recorder| {
             let name = metadata.name().to_owned();
             let parent = STATE.with_borrow(|state| state.start(parent));
@@ -253,17 +278,17 @@ impl Subscriber for RecordingSubscriber {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn enter(&self, id: &Id) {
-        let entry = (recorder().map(|recorder| recorder.node()), id.into_u64());
+        let entry =
+            EnteredSpan { node: recorder().map(|recorder| recorder.node()), id: id.into_u64() };
         let _ = STATE.try_with(|state| state.borrow_mut().entered_spans.push(entry));
     }
 
     fn exit(&self, id: &Id) {
         let _ = STATE.try_with(|state| {
             let entered = &mut state.borrow_mut().entered_spans;
-            entered
-                .iter()
-                .rposition(|(_, other)| *other == id.into_u64())
-                .map(|index| entered.remove(index))
+            if let Some(index) = entered.iter().rposition(|entry| entry.id == id.into_u64()) {
+                entered.remove(index);
+            }
         });
     }
 
@@ -281,6 +306,7 @@ impl Subscriber for RecordingSubscriber {
 
     fn try_close(&self, id: Id) -> bool {
         let Some(mut span) = release(&id) else { return false };
+        // Record the span's end. Its parent ends too if this was the last reference to it.
         loop {
             if let OpenSpan { metadata, recorder: Some(recorder), start: Some(span), .. } = &span {
                 let event = Event::SpanEnd { name: metadata.name().to_owned(), span: *span };
@@ -299,8 +325,11 @@ fn release(id: &Id) -> Option<OpenSpan> {
     let remaining = with_span(id, |span| {
         span.ref_count -= 1;
         span.ref_count
-    });
-    (remaining? == 0).then(|| STATE.with_borrow_mut(|state| state.spans.remove(&id.into_u64())))?
+    })?;
+    if remaining > 0 {
+        return None;
+    }
+    STATE.with_borrow_mut(|state| state.spans.remove(&id.into_u64()))
 }
 
 /// Keeps booleans, strings and the numbers that JSON has as such, and formats all other values.
@@ -314,7 +343,8 @@ struct FieldCollector {
 
 impl FieldCollector {
     fn insert(&mut self, field: &Field, value: impl Into<Value> + Display) {
-        if field.name() == "message" && std::mem::take(&mut self.expects_message) {
+        if field.name() == "message" && self.expects_message {
+            self.expects_message = false;
             self.message = Some(value.to_string());
         } else {
             self.fields.insert(KitEvent::unreserved(field.name()), value.into());

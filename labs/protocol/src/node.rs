@@ -36,7 +36,7 @@ pub struct Environment {
 }
 
 impl Node {
-    /// Starts a node in a cluster of so many servers.
+    /// Starts a node in a cluster of this many servers.
     pub fn start(
         host: Rc<dyn Host>,
         disk: Rc<dyn Disk>,
@@ -146,12 +146,17 @@ impl Node {
     /// Panics if a library has [taken](Self::take_environment) it.
     #[track_caller]
     pub fn disk(&self) -> &dyn Disk {
+        self.assert_disk_is_available();
+        &*self.disk
+    }
+
+    #[track_caller]
+    fn assert_disk_is_available(&self) {
         assert!(
             !self.is_disk_taken.get(),
             "cannot use the disk: Raft has taken it. Start one Raft on each server, and keep the \
              state in its state machine"
         );
-        &*self.disk
     }
 
     /// Hands the disk over to a library that deletes old records, such as Raft.
@@ -160,7 +165,7 @@ impl Node {
     /// Panics if it has been taken already.
     #[track_caller]
     pub fn take_environment(&self) -> Environment {
-        self.disk();
+        self.assert_disk_is_available();
         self.is_disk_taken.set(true);
         let Node { host, disk, network, .. } = self.clone();
         Environment { host, disk, network }

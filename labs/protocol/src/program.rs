@@ -69,13 +69,13 @@ pub fn main_with_rules(
     install_subscriber();
     let Err(error) = run(&arguments, server, &rules, client) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
-    ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) {
-        2
-    } else {
-        1
-    })
+    match error {
+        Error::Usage | Error::Node(_) | Error::NoAddress(..) => ExitCode::from(2),
+        _ => ExitCode::from(1),
+    }
 }
 
+/// Runs the node that the arguments name.
 fn run(
     arguments: &[String],
     server: fn(Node),
@@ -91,15 +91,13 @@ fn run(
         schema::Node::Client(_) => {}
         _ => return Err(Error::NoAddress(id, servers)),
     }
-    let disk = FileDisk::open(Path::new(directory).join(id.to_string()))?;
-    let path = Path::new(directory).join(format!("{id}-{}.jsonl", disk.incarnation()));
-    // All processes of a run must write the same header.
-    let header = header(RunId { name: "tcp".to_owned(), seed: 0 }, servers);
-    let lines = File::create(&path).and_then(|file| JsonLines::new(file, &header));
-    let lines = lines.map_err(|error| Error::Trace(path.clone(), error))?;
-    let recorder = Recorder::new(Rc::new(TraceFile { lines, path }), id, disk.incarnation());
+
+    let directory = Path::new(directory);
+    let disk = FileDisk::open(directory.join(id.to_string()))?;
+    let recorder = create_trace(directory, id, &disk, servers)?;
     recorder.record(rules_event(rules), None, None);
     let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
+
     let run_node = async {
         let network = TcpNetwork::start(id, addresses).await?;
         let node = Node::start(host.clone(), Rc::new(disk), Rc::new(network), servers);
@@ -108,13 +106,30 @@ fn run(
             return Ok(());
         }
         server(node.clone());
-        // Only a library's task, such as Raft's, ends the host. Its panic has been printed.
+        // Run until killed. The host ends only if a library's task, such as Raft's, panics.
         host.ended().await;
         Err(Error::Panic(id))
     };
     record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
 }
 
+/// Creates the trace file for this start of the node, and returns a recorder that writes to it.
+fn create_trace(
+    directory: &Path,
+    id: schema::Node,
+    disk: &FileDisk,
+    servers: u8,
+) -> Result<Recorder, Error> {
+    let path = directory.join(format!("{id}-{}.jsonl", disk.incarnation()));
+    // All processes of a run must write the same header.
+    let header = header(RunId { name: "tcp".to_owned(), seed: 0 }, servers);
+    let lines = File::create(&path)
+        .and_then(|file| JsonLines::new(file, &header))
+        .map_err(|error| Error::Trace(path.clone(), error))?;
+    Ok(Recorder::new(Rc::new(TraceFile { lines, path }), id, disk.incarnation()))
+}
+
+/// Writes each record to a file at once, with the wall-clock time.
 struct TraceFile {
     lines: JsonLines<File>,
     path: PathBuf,
@@ -127,8 +142,8 @@ impl Sink for TraceFile {
 
     fn take(&self, record: Record) {
         self.lines.write(&record);
-        // A trace with a gap could not be judged, whereas a crash is something that the protocol
-        // expects.
+        // Exit if the write fails. The protocol tolerates a crash, but a trace with a gap cannot be
+        // judged.
         if let Err(error) = self.lines.finish() {
             eprintln!("error: {}", Error::Trace(self.path.clone(), error));
             std::process::exit(1);

@@ -23,6 +23,7 @@ struct Shape<'a> {
 }
 
 impl Shape<'_> {
+    /// Adds the name of a primitive type to the hash.
     fn add(&mut self, primitive: &str) {
         for byte in primitive.bytes() {
             self.primitives = self.primitives.wrapping_mul(31).wrapping_add(byte.into());
@@ -30,6 +31,7 @@ impl Shape<'_> {
     }
 }
 
+/// Returns the bytes of a record, followed by its shape.
 pub(crate) fn encode(record: &impl Serialize) -> Vec<u8> {
     let mut bytes = labrpc::encode(record);
     let mut shape = Shape::default();
@@ -42,33 +44,47 @@ pub(crate) fn encode(record: &impl Serialize) -> Vec<u8> {
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let mut deserializer = postcard::Deserializer::from_bytes(bytes);
     let mut expected = Shape::default();
-    let record = T::deserialize(Observed(&mut deserializer, &mut expected)).ok()?;
+    let record =
+        T::deserialize(Observed { inner: &mut deserializer, shape: &mut expected }).ok()?;
+
+    // Accept a record that has no shape.
     let rest = deserializer.finalize().ok()?;
-    let matches = |(stored, rest): (Shape<'_>, &[u8])| {
-        rest.is_empty()
-            && stored.primitives == expected.primitives
-            && stored.names.is_subset(&expected.names)
-    };
-    (rest.is_empty() || postcard::take_from_bytes(rest).is_ok_and(matches)).then_some(record)
+    if rest.is_empty() {
+        return Some(record);
+    }
+
+    // The stored names are only a subset, because a value uses only some of its type's variants.
+    let (stored, rest): (Shape<'_>, _) = postcard::take_from_bytes(rest).ok()?;
+    let is_same_type = rest.is_empty()
+        && stored.primitives == expected.primitives
+        && stored.names.is_subset(&expected.names);
+    if is_same_type { Some(record) } else { None }
 }
+
+// The rest of this file computes shapes. A `Serializer` notes what a value writes, and `Observed`
+// notes what a type asks for while it is deserialized. Most of serde's methods differ only in their
+// signatures, so macros implement them.
 
 type Step<T = ()> = Result<T, fmt::Error>;
 type Name = &'static str;
 
 /// Implements the methods of `Serializer` that add a primitive, or at most the name of a variant.
 macro_rules! serialize {
+    // `method: type` adds the type.
     ($($method:ident: $type:ty),*) => { $(
         fn $method(self, _: $type) -> Step {
             self.add(stringify!($type));
             Ok(())
         }
     )* };
+    // `method(types; variant, types) -> output` ignores all arguments except the variant's name.
     ($($method:ident($($type:ty),* $(; $variant:ident, $($rest:ty),*)?) -> $output:tt),*) => { $(
         fn $method(self, $(_: $type,)* $($variant: Name, $(_: $rest),*)?) -> Step<$output> {
             $(self.names.insert($variant);)?
             Ok(serialize!(@ self $output))
         }
     )* };
+    // The return value for each kind of output.
     (@ $shape:ident ()) => { () };
     (@ $shape:ident Self) => { $shape };
 }
@@ -122,6 +138,8 @@ impl Serializer for &mut Shape<'static> {
     }
 }
 
+/// Implements the traits for compound values. Each method adds a part, and its field name if it has
+/// a `key`.
 macro_rules! serialize_parts {
     ($($compound:ident { $($method:ident($($key:ident)?))* })*) => { $(
         impl ser::$compound for &mut Shape<'static> {
@@ -148,27 +166,34 @@ serialize_parts! {
 }
 
 /// Wraps each part of a deserialization, and notes what the type asks for.
-struct Observed<'a, T>(T, &'a mut Shape<'static>);
+struct Observed<'a, T> {
+    inner: T,
+    shape: &'a mut Shape<'static>,
+}
 
 /// Implements methods that pass their visitor on.
 macro_rules! deserialize {
+    // `method: type` adds the type.
     ($($method:ident: $type:ty),*) => { $(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
-            self.1.add(stringify!($type));
-            self.0.$method(visitor)
+            self.shape.add(stringify!($type));
+            self.inner.$method(visitor)
         }
     )* };
+    // `method(arguments; names)` adds the names of the fields or variants, and observes the parts.
     ($($method:ident($($argument:ident: $type:ty),* $(; $names:ident)?)),*) => { $(
         fn $method<V: Visitor<'de>>(
             self, $($argument: $type,)* $($names: &'static [Name],)? visitor: V,
         ) -> Result<V::Value, Self::Error> {
-            $(self.1.names.extend($names);)?
-            self.0.$method($($argument,)* $($names,)? Observed(visitor, self.1))
+            $(self.shape.names.extend($names);)?
+            let visitor = Observed { inner: visitor, shape: self.shape };
+            self.inner.$method($($argument,)* $($names,)? visitor)
         }
     )* };
+    // These methods add nothing.
     (unobserved $($method:ident),*) => { $(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
-            self.0.$method(visitor)
+            self.inner.$method(visitor)
         }
     )* };
 }
@@ -198,10 +223,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Observed<'_, D> {
     }
 }
 
+/// Implements methods of `Visitor` that observe the part that they receive.
 macro_rules! visit {
     ($($method:ident($part:ident)),*) => { $(
         fn $method<P: de::$part<'de>>(self, part: P) -> Result<V::Value, P::Error> {
-            self.0.$method(Observed(part, self.1))
+            self.inner.$method(Observed { inner: part, shape: self.shape })
         }
     )* };
 }
@@ -215,15 +241,15 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Observed<'_, V> {
     }
 
     fn visit_none<E: de::Error>(self) -> Result<V::Value, E> {
-        self.0.visit_none()
+        self.inner.visit_none()
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<V::Value, E> {
-        self.0.visit_unit()
+        self.inner.visit_unit()
     }
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.expecting(formatter)
+        self.inner.expecting(formatter)
     }
 }
 
@@ -231,14 +257,15 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Observed<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        self.0.deserialize(Observed(deserializer, self.1))
+        self.inner.deserialize(Observed { inner: deserializer, shape: self.shape })
     }
 }
 
+/// Implements methods that observe the next element, key or value.
 macro_rules! next {
     ($($method:ident -> $output:ty),*) => { $(
         fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$output, A::Error> {
-            self.0.$method(Observed(seed, self.1))
+            self.inner.$method(Observed { inner: seed, shape: self.shape })
         }
     )* };
 }
@@ -263,7 +290,8 @@ impl<'a, 'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Observed<'a, A> {
     where
         S: DeserializeSeed<'de>,
     {
-        self.0.variant_seed(seed).map(|(value, variant)| (value, Observed(variant, self.1)))
+        let (value, variant) = self.inner.variant_seed(seed)?;
+        Ok((value, Observed { inner: variant, shape: self.shape }))
     }
 }
 
@@ -273,10 +301,10 @@ impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Observed<'_, A> 
     deserialize!(tuple_variant(length: usize), struct_variant(; fields));
 
     fn unit_variant(self) -> Result<(), A::Error> {
-        self.0.unit_variant()
+        self.inner.unit_variant()
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.0.newtype_variant_seed(Observed(seed, self.1))
+        self.inner.newtype_variant_seed(Observed { inner: seed, shape: self.shape })
     }
 }

@@ -42,43 +42,49 @@ impl RequestName for Envelope {
 type Link = Rc<Connection<Envelope, Packet<Vec<u8>>>>;
 
 fn connect(address: impl ToString) -> Link {
-    // Each call has a deadline of its own.
+    // Make the connection's timeout irrelevant, because each call has its own deadline.
     let call_timeout = Duration::from_secs(24 * 60 * 60);
     Rc::new(Connection::new(address, Options { call_timeout, ..Options::default() }))
 }
 
+/// A node's listener, and its connections to the other nodes.
 pub(crate) struct TcpNetwork {
     id: Node,
     /// Where this node accepts calls, if it is a client.
     address: Option<SocketAddr>,
-    peers: Peers,
+    directory: SharedDirectory,
     _server: labrpc::tcp::Server,
 }
 
 impl TcpNetwork {
     /// Joins the network of the servers with these addresses.
     pub(crate) async fn start(id: Node, addresses: &[String]) -> Result<TcpNetwork, ListenError> {
-        let peers = Peers::default();
+        let directory = SharedDirectory::default();
         for (number, address) in (1..=u8::MAX).zip(addresses) {
-            peers.0.borrow_mut().links.insert(Server(number).into(), (None, connect(address)));
+            let peer = Peer { link: connect(address), announced_address: None };
+            directory.0.borrow_mut().peers.insert(Server(number).into(), peer);
         }
-        let address = match id.server() {
+
+        // A server listens on its given address. A client takes any port, and tells the servers.
+        let bind_address = match id.server() {
             Some(Server(number)) => addresses[usize::from(number) - 1].clone(),
             None => SocketAddr::new(local_ip(addresses), 0).to_string(),
         };
-        let listener =
-            Listener::bind(&address).await.map_err(|error| ListenError(address, error))?;
-        let address = id.server().is_none().then(|| listener.local_addr());
-        let handler = ServiceHandler::new(id, Rc::new(|| None), peers.clone());
-        Ok(TcpNetwork { id, address, peers, _server: labrpc::tcp::serve(listener, handler) })
+        let listener = Listener::bind(&bind_address)
+            .await
+            .map_err(|error| ListenError(bind_address, error))?;
+        let address = if id.server().is_none() { Some(listener.local_addr()) } else { None };
+
+        let handler = ServiceHandler::new(id, Rc::new(|| None), directory.clone());
+        Ok(TcpNetwork { id, address, directory, _server: labrpc::tcp::serve(listener, handler) })
     }
 
     fn open(&self, to: Node, service: &'static str, timeout: Duration) -> Rc<dyn Wire> {
-        let link = self.peers.0.borrow().links.get(&to).map(|(_, link)| link.clone());
+        let link = self.directory.0.borrow().peers.get(&to).map(|peer| peer.link.clone());
         Rc::new(TcpWire { to, link, service, address: self.address, timeout })
     }
 
-    /// Keeps telling a server this client's address, with a request that it refuses.
+    /// Keeps telling a server this client's address, in a request that names no service.
     fn announce_to(&self, server: Server) {
         let wire = self.open(server.into(), "", CALL_TIMEOUT);
         let packet = Packet { from: self.id, stamp: None, body: Vec::new() };
@@ -116,17 +122,20 @@ impl Network for TcpNetwork {
     }
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
-        if self.address.is_some() && self.peers.0.borrow().services.is_empty() {
-            for server in self.peers.0.borrow().links.keys().filter_map(|node| node.server()) {
+        // With its first service, a client starts to announce its address.
+        let is_first_service = self.directory.0.borrow().services.is_empty();
+        if self.address.is_some() && is_first_service {
+            for server in self.directory.0.borrow().peers.keys().filter_map(|node| node.server()) {
                 self.announce_to(server);
             }
         }
-        self.peers.0.borrow_mut().services.insert(service, handler);
+        self.directory.0.borrow_mut().services.insert(service, handler);
     }
 }
 
 struct TcpWire {
     to: Node,
+    /// `None` if the node's address is unknown.
     link: Option<Link>,
     service: &'static str,
     address: Option<SocketAddr>,
@@ -145,40 +154,57 @@ impl Wire for TcpWire {
         Box::pin(async move {
             let link = link.ok_or_else(|| not_found(format!("the address of {to} is unknown")))?;
             let call = link.call(Packet { from, stamp: None, body });
-            let response = tokio::time::timeout(timeout, call).await;
-            Ok(response.or(Err(RpcError::DeadlineExceeded))??.body)
+            match tokio::time::timeout(timeout, call).await {
+                Ok(response) => Ok(response?.body),
+                Err(_) => Err(RpcError::DeadlineExceeded),
+            }
         })
     }
 }
 
+/// A handle to the directory. As a service, it passes each incoming request to its handler.
 #[derive(Clone, Default)]
-struct Peers(Rc<RefCell<Directory>>);
+struct SharedDirectory(Rc<RefCell<Directory>>);
 
+/// The services of this node, and the other nodes that it can call.
 #[derive(Default)]
 struct Directory {
     services: BTreeMap<&'static str, Rc<dyn Handler>>,
-    /// The connection to each node, and for a client the address that it has announced.
-    links: BTreeMap<Node, (Option<SocketAddr>, Link)>,
+    peers: BTreeMap<Node, Peer>,
 }
 
-impl tarpc::server::Serve for Peers {
+struct Peer {
+    link: Link,
+    /// For a client, the address that it has announced.
+    announced_address: Option<SocketAddr>,
+}
+
+impl Directory {
+    /// Connects to a client at the address that it announces, unless that is already known.
+    fn learn_address(&mut self, client: Node, address: SocketAddr) {
+        let known = self.peers.get(&client).and_then(|peer| peer.announced_address);
+        if known != Some(address) {
+            self.peers
+                .insert(client, Peer { link: connect(address), announced_address: Some(address) });
+        }
+    }
+}
+
+impl tarpc::server::Serve for SharedDirectory {
     type Req = Envelope;
     type Resp = Packet<Vec<u8>>;
 
     async fn serve(self, _: Context, envelope: Envelope) -> Result<Self::Resp, ServerError> {
         let Envelope { service, packet, address } = envelope;
-        let handler = {
-            let Directory { services, links } = &mut *self.0.borrow_mut();
-            let known = links.get(&packet.from).and_then(|(known, _)| *known);
-            if let Some(address) = address.filter(|address| known != Some(*address)) {
-                links.insert(packet.from, (Some(address), connect(address)));
-            }
-            services.get(&*service).cloned()
-        };
-        handler
-            .ok_or_else(|| not_found(format!("the node does not serve {service}")))?
-            .handle(packet)
-            .await
+        if let Some(address) = address {
+            self.0.borrow_mut().learn_address(packet.from, address);
+        }
+
+        let handler = self.0.borrow().services.get(&*service).cloned();
+        match handler {
+            Some(handler) => handler.handle(packet).await,
+            None => Err(not_found(format!("the node does not serve {service}"))),
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail};
 use lab0b::COORDINATOR;
-use lab0b::job::{KeyValue, Request, Response, Shape};
+use lab0b::job::{Backend, KeyValue, Request, Response, Shape};
 use protocol::{Node, NodeId};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -26,11 +26,13 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = String> {
 
 /// Starts a server, which ends with the program that has started it.
 pub(crate) fn start(node: Node) {
+    // Exit when standard input closes, which happens when the parent process ends.
     std::thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         std::process::exit(0);
     });
-    // Otherwise a panic would end only its task, and the job would wait forever.
+
+    // Exit on a panic. Otherwise it would end only its task, and the job would wait forever.
     let print_panic = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         print_panic(panic);
@@ -39,16 +41,16 @@ pub(crate) fn start(node: Node) {
 
     let directory = Directory(std::env::var_os(DIRECTORY_VAR).unwrap_or_default().into());
     let id = node.id();
-    let backend = move |request| {
+    let backend: Backend = Rc::new(move |request| {
         let directory = directory.clone();
         Box::pin(async move {
             directory.perform(id, request).await.unwrap_or_else(|error| {
                 eprintln!("error: {error:#}");
                 std::process::exit(1)
             })
-        }) as _
-    };
-    lab0b::start_with(node, Rc::new(backend));
+        })
+    });
+    lab0b::start_with(node, backend);
 }
 
 /// The directory of a run. It has `inputs`, the shared `files`, and each server's disk, trace and

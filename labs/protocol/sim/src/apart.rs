@@ -29,6 +29,7 @@ pub(crate) fn start_server(node: Node) {
 
 /// Lists the [`Procedure`]s that the tests call. Call it before [`main`](crate::main).
 pub fn offer(procedures: &[&'static dyn Entry]) {
+    // The harness needs these lists for as long as the process runs, so they are leaked.
     let entries: &[&dyn Entry] = [&[&START as &dyn Entry], procedures].concat().leak();
     let programs = Programs {
         services: &[],
@@ -38,7 +39,7 @@ pub fn offer(procedures: &[&'static dyn Entry]) {
     Box::leak(Box::new(programs)).offer();
 }
 
-/// Starts a node in a cluster of so many servers. A server runs the suite's `start`.
+/// Starts a node in a cluster of this many servers. A server runs the suite's `start`.
 pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
     let sim = network.sim.clone();
     let host = sim.start(network.id);
@@ -46,13 +47,14 @@ pub(crate) fn start(network: SimNetwork, servers: u8) -> Program<Node> {
         Rc::new(move |_, service| Rc::new(Router { network: network.clone(), service }));
     let program = Program::start(&sim, host.clone(), dial, &START, servers);
 
-    // Rules take a node's first record for its start.
+    // Require the record of the start, because rules treat a node's first record as its start.
     if host.recorder().last().is_none() {
         program.reject("did not record its start");
     }
     program
 }
 
+/// The part of [`start`] that runs in the node's process.
 fn start_node(environment: Environment, servers: u8) -> Node {
     let host = environment.host.clone();
     protocol::record_by_default(host.recorder().clone());
@@ -66,8 +68,11 @@ fn start_node(environment: Environment, servers: u8) -> Node {
 /// Where a call goes. The host's own address, a server, cannot express this.
 #[derive(Clone, Serialize, Deserialize)]
 enum Route {
+    /// The method with this name, on a server or a client.
     Method(schema::Node, String),
+    /// A library on a server, such as Raft.
     Library(Server),
+    /// The test's device.
     Device,
 }
 
@@ -76,6 +81,7 @@ struct GuestNetwork(Environment);
 
 impl GuestNetwork {
     fn open(&self, route: Route, service: &'static str) -> Rc<dyn Wire> {
+        // The server is a placeholder: the `Router` looks only at the route.
         Rc::new(RoutedWire { route, wire: (self.0.dial)(Server(1), service) })
     }
 }
@@ -104,6 +110,7 @@ impl Network for GuestNetwork {
 
 type Reply = LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
 
+/// Puts its route in front of each request.
 struct RoutedWire {
     route: Route,
     wire: Rc<dyn Wire>,

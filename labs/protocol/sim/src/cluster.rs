@@ -58,16 +58,19 @@ pub struct Cluster {
     pub sim: Sim,
     pub(crate) adversary: Adversary,
     launcher: Launcher,
+    /// The number of clients so far.
     clients: Rc<Cell<u32>>,
     additions: Rc<Additions>,
 }
 
+/// Starts and restarts nodes. The test and the adversary each have a clone.
 #[derive(Clone)]
 struct Launcher {
     sim: Sim,
     servers: u8,
     own_start: Option<fn(Node)>,
     device: Device,
+    /// Whether every crash is final.
     is_crash_stop: bool,
     /// The servers that never return.
     gone: Rc<RefCell<BTreeSet<Server>>>,
@@ -103,16 +106,20 @@ impl Launcher {
 
     /// Keeps a server down, unless shrinking has left out its crash.
     fn retire(&self, server: Server) {
-        if !self.sim.is_up(server.into()) && self.gone.borrow_mut().insert(server) {
+        if self.sim.is_up(server.into()) {
+            return;
+        }
+        let is_newly_gone = self.gone.borrow_mut().insert(server);
+        if is_newly_gone {
             self.sim.controller().record(KitEvent::Gone { server }.encode(), None, None);
         }
     }
 }
 
 /// Decodes the calls of a device, and encodes its responses.
-struct DeviceHandler<Request, Response>(
-    Box<dyn Fn(schema::Node, Request) -> LocalBoxFuture<'static, Response>>,
-);
+struct DeviceHandler<Request, Response> {
+    respond: Box<dyn Fn(schema::Node, Request) -> LocalBoxFuture<'static, Response>>,
+}
 
 impl<Request: DeserializeOwned, Response: Serialize + 'static> Handler
     for DeviceHandler<Request, Response>
@@ -121,16 +128,18 @@ impl<Request: DeserializeOwned, Response: Serialize + 'static> Handler
         &self,
         packet: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
-        let response = decode(&packet.body).map(|request| (self.0)(packet.from, request));
+        let response = decode(&packet.body).map(|request| (self.respond)(packet.from, request));
         Box::pin(async move {
-            let response =
-                response.map_err(|error| ServerError::new(ErrorKind::InvalidData, error));
-            Ok(Packet { body: encode(&response?.await), ..packet })
+            match response {
+                Ok(response) => Ok(Packet { body: encode(&response.await), ..packet }),
+                Err(error) => Err(ServerError::new(ErrorKind::InvalidData, error)),
+            }
         })
     }
 }
 
 impl Cluster {
+    /// Sets up the adversary, and starts all servers.
     pub(crate) fn start(sim: Sim, layout: &Layout, additions: Rc<Additions>) -> Cluster {
         let servers = layout.servers;
         let launcher = Launcher {
@@ -141,6 +150,7 @@ impl Cluster {
             is_crash_stop: layout.model.max_crashed.is_some(),
             gone: Rc::default(),
         };
+
         let restarter = launcher.clone();
         let target = Target {
             groups: vec![(1..=servers).map(Server).collect()],
@@ -155,6 +165,7 @@ impl Cluster {
         if layout.is_fifo {
             sim.keep_order();
         }
+
         let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), additions };
         for server in cluster.servers() {
             cluster.launcher.start(server);
@@ -217,8 +228,9 @@ impl Cluster {
         Response: Serialize + 'static,
         F: Future<Output = Response> + 'static,
     {
-        let handler =
-            DeviceHandler(Box::new(move |node, request| Box::pin(handler(node, request))));
+        let handler = DeviceHandler {
+            respond: Box::new(move |node, request| Box::pin(handler(node, request))),
+        };
         self.additions.device.replace(Some(Rc::new(handler)));
     }
 
@@ -268,17 +280,18 @@ impl Cluster {
     }
 }
 
-/// Raft's rules would blame the student's Raft if servers disagreed about their group.
+/// Returns a monitor that fails the run if servers disagree about the members of a Raft group.
+/// Otherwise, Raft's rules would blame the student's Raft for that.
 fn check_groups() -> Box<dyn FnMut(&schema::Record) -> ScenarioResult> {
+    // For each server, the first node that named it as a member, and that node's group.
     let mut groups = BTreeMap::new();
     Box::new(move |record| {
         let Event::GroupFormed { servers, .. } = &record.event else { return Ok(()) };
         for server in servers {
             let (other, group) = groups.entry(*server).or_insert((record.at.node, servers.clone()));
             if group != servers {
-                let [ours, theirs] = [servers, group].map(|servers| {
-                    servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
-                });
+                let ours = join_servers(servers);
+                let theirs = join_servers(group);
                 let node = record.at.node;
                 let message =
                     format!("{node} started Raft with {ours}, but {other} did so with {theirs}.");
@@ -288,4 +301,8 @@ fn check_groups() -> Box<dyn FnMut(&schema::Record) -> ScenarioResult> {
         }
         Ok(())
     })
+}
+
+fn join_servers(servers: &[Server]) -> String {
+    servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
 }

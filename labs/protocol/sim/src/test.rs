@@ -6,7 +6,7 @@ use labrpc::LocalBoxFuture;
 use labrpc::schema::RunId;
 use labrpc_sim::{Link, Options, Sim};
 use protocol::{Node, Rule, Server};
-use scenario::{Run, Scenario, Setting};
+use scenario::{Run, Scenario, ScenarioResult, Setting};
 use std::cell::RefCell;
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -110,15 +110,11 @@ impl Test {
 
     fn scenario(&self, suite: &Suite) -> Scenario {
         let rules = self.rules_in(suite);
-        let is_number = |index: &usize| {
-            self.name[index + 1..].starts_with(|character: char| character.is_ascii_digit())
-        };
-        let end = self.name.match_indices('_').map(|(index, _)| index).find(is_number);
         let required =
             rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional.contains(id));
         Scenario {
             name: self.name,
-            part: &self.name[..end.unwrap_or(self.name.len())],
+            part: part_of(self.name),
             sentence: self.description,
             source: "tests/labs",
             points: self.points,
@@ -129,6 +125,17 @@ impl Test {
     }
 }
 
+/// Returns the part of a test's name before its number: `broadcast` for `broadcast_01_faults`.
+fn part_of(name: &str) -> &str {
+    for (index, _) in name.match_indices('_') {
+        if name[index + 1..].starts_with(|character: char| character.is_ascii_digit()) {
+            return &name[..index];
+        }
+    }
+    name
+}
+
+/// All tests of the program, and the rules that judge them by default.
 struct Suite {
     rules: Vec<Rule>,
     tests: Vec<Test>,
@@ -139,6 +146,7 @@ static SUITE: OnceLock<Suite> = OnceLock::new();
 /// The `main` of a test target with `harness = false`. `start` starts a server, at first and after
 /// each crash.
 pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
+    // The names of rules and tests must differ from each other, and from the judge's rules.
     let mut names: Vec<&str> =
         tracecheck::rules().iter().chain([&LINEARIZABILITY]).map(|rule| rule.id).collect();
     for name in rules.iter().map(|rule| rule.info.id).chain(tests.iter().map(|test| test.name)) {
@@ -151,6 +159,7 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
         }
         names.push(name);
     }
+
     protocol::install_subscriber();
     crate::offer(&[]);
     crate::apart::SERVER_CODE.get_or_init(|| start);
@@ -159,6 +168,7 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
     scenario::main(&scenarios, Vec::new())
 }
 
+/// Runs the test that the harness has selected, and judges it.
 fn run(seed: u64) -> Run {
     let suite = SUITE.get().expect("`main` has set the suite");
     let test = suite.tests.iter().find(|test| Some(test.name) == scenario::running());
@@ -166,28 +176,36 @@ fn run(seed: u64) -> Run {
     let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.layout.servers);
     let rules = test.rules_in(suite);
     let additions = Rc::new(Additions::default());
-    let world = Rc::new(RefCell::new(None::<Sim>));
-    let shared_additions = additions.clone();
-    let shared_world = world.clone();
-    let body = async move |sim: Sim| {
-        shared_world.replace(Some(sim.clone()));
-        sim.controller().record(rules_event(rules), None, None);
-        let cluster = Cluster::start(sim, &test.layout, shared_additions);
-        let adversary = cluster.adversary.clone();
-        let story = async move {
-            (test.story)(cluster.clone()).await;
-            let result = cluster.settle().await;
-            cluster.sim.controller().record(settled_event(), None, None);
-            result
-        };
-        adversary.supervise(Box::pin(story)).await
-    };
     let setting =
         Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
-    let recorder = move || world.borrow().as_ref().map(Sim::current_recorder);
+
+    // The harness creates the simulation, but `tracing` events must be directed to it beforehand.
+    // The body therefore stores it in a slot, where the source of recorders finds it.
+    let sim_slot = Rc::new(RefCell::new(None::<Sim>));
+    let body = {
+        let sim_slot = sim_slot.clone();
+        let additions = additions.clone();
+        async move |sim: Sim| {
+            sim_slot.replace(Some(sim.clone()));
+            sim.controller().record(rules_event(rules), None, None);
+            let cluster = Cluster::start(sim, &test.layout, additions);
+            let adversary = cluster.adversary.clone();
+            adversary.supervise(Box::pin(play_story(test, cluster))).await
+        }
+    };
+    let recorder = move || sim_slot.borrow().as_ref().map(Sim::current_recorder);
     let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
-    // A device may hold the cluster that holds it.
+
+    // Drop the device to break a reference cycle: it may hold the cluster that holds it.
     additions.device.take();
     verdicts::add(&mut run, rules, &additions);
     run
+}
+
+/// Plays a test's story, ends all faults, and lets the cluster settle.
+async fn play_story(test: &Test, cluster: Cluster) -> ScenarioResult {
+    (test.story)(cluster.clone()).await;
+    let result = cluster.settle().await;
+    cluster.sim.controller().record(settled_event(), None, None);
+    result
 }

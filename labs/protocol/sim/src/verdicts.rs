@@ -16,6 +16,7 @@ pub(crate) static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
 
 static MODELS: LazyLock<Rule> = LazyLock::new(|| function_in_tests(&LINEARIZABILITY));
 
+/// Judges a finished run by the rules, and by the histories and requirements that its test added.
 pub(crate) fn add(run: &mut Run, rules: &'static [Rule], additions: &Additions) {
     let histories = &additions.histories;
     let trace = Trace::new(&run.records, &run.header.servers);
@@ -68,7 +69,8 @@ fn declare_linearizability(run: &mut Run, rules: &[Rule]) {
     }
 }
 
-/// What follows a violation is often only its consequence, including a timeout or a panic.
+/// Cuts the run off at its first violation. What follows is often only a consequence, including a
+/// timeout or a panic.
 fn stop_at_first_violation(run: &mut Run, rules: &[Rule]) {
     let first = run
         .verdicts

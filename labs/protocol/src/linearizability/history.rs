@@ -1,7 +1,7 @@
 //! Keeps a simulated run's operations in memory, for models whose calls cannot be serialized.
 
 use super::recorded::{describe_call, describe_outcome};
-use super::verdict::{Operation, judge};
+use super::verdict::{Instant, Operation, judge};
 use super::{Model, Outcome};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Fields};
@@ -16,6 +16,7 @@ use tracecheck_rules::Violation;
 pub struct History<M: Model> {
     initial: M,
     operations: Rc<RefCell<Vec<Operation<M>>>>,
+    /// The number of invocations and responses so far, which orders them.
     clock: Rc<Cell<usize>>,
     recorder: Rc<dyn Fn() -> Recorder>,
 }
@@ -33,18 +34,23 @@ impl<M: Model> History<M> {
         operation: impl Future<Output = Outcome<M::Output>>,
     ) -> Outcome<M::Output> {
         let recorder = (self.recorder)();
-        let log = |name| {
-            let event = Event::Logged { name, fields: Fields::new(), span: None };
-            (self.clock.replace(self.clock.get() + 1), recorder.record(event, None, None))
-        };
         let index = self.operations.borrow().len();
         let text = format!("{call:?}");
-        let invoked = log(describe_call(&text));
+        let invoked = self.log(&recorder, describe_call(&text));
         self.operations.borrow_mut().push(Operation { call, invoked, response: None });
+
         let outcome = operation.await;
-        let returned = log(describe_outcome(&text, &outcome));
+        let returned = self.log(&recorder, describe_outcome(&text, &outcome));
         self.operations.borrow_mut()[index].response = Some((returned, outcome.clone()));
         outcome
+    }
+
+    /// Writes an invocation or a response to the trace, and advances the clock.
+    fn log(&self, recorder: &Recorder, name: String) -> Instant {
+        let rank = self.clock.get();
+        self.clock.set(rank + 1);
+        let event = Event::Logged { name, fields: Fields::new(), span: None };
+        Instant { rank, stamp: recorder.record(event, None, None) }
     }
 
     #[doc(hidden)]

@@ -4,7 +4,7 @@
 //! - Reason: whatever a client can send, it can record.
 //! - Rejected: JSON, which loses `Some(None)`, large numbers and maps whose keys are not strings.
 
-use super::verdict::{Operation, judge};
+use super::verdict::{Instant, Operation, judge};
 use super::{Model, Outcome};
 use crate::Node;
 use labrpc::schema::{KitEvent, Record, Stamp};
@@ -72,6 +72,7 @@ pub fn unchecked_model(trace: &Trace<'_>) -> Option<String> {
     })
 }
 
+/// Returns a model's operations, each with the response that refers to its invocation.
 fn read_operations<M>(records: &[Record]) -> Result<Vec<Operation<M>>, Violation>
 where
     M: Model<Call: DeserializeOwned, Output: DeserializeOwned>,
@@ -79,17 +80,19 @@ where
     let mut operations: BTreeMap<Stamp, Operation<M>> = BTreeMap::new();
     for (rank, step) in select(records, type_name::<M>())?.into_iter().enumerate() {
         let Step { at, ref name, invocation, .. } = step;
+        let instant = Instant { rank, stamp: at };
         let Some(seq) = invocation else {
             let call = read_value(&step, |call| describe_call(&format!("{call:?}")))?;
-            operations.insert(at, Operation { call, invoked: (rank, at), response: None });
+            operations.insert(at, Operation { call, invoked: instant, response: None });
             continue;
         };
+
         let operation = operations.get_mut(&Stamp { seq, ..at }).ok_or_else(|| {
             Violation::undecided(format!("the trace lacks the invocation of `{name}` ({at})."))
         })?;
         let call = format!("{:?}", operation.call);
         let outcome = read_value(&step, |outcome| describe_outcome(&call, outcome))?;
-        operation.response = Some(((rank, at), outcome));
+        operation.response = Some((instant, outcome));
     }
     Ok(operations.into_values().collect())
 }
@@ -99,10 +102,11 @@ struct Step {
     at: Stamp,
     name: String,
     value: Vec<u8>,
+    /// For a response, the sequence number of its invocation's record.
     invocation: Option<u64>,
 }
 
-/// Returns a model's records in real-time order. That of a merged trace is only causal.
+/// Returns a model's records in real-time order. The order of a merged trace is only causal.
 fn select(records: &[Record], wanted_model: &str) -> Result<Vec<Step>, Violation> {
     let mut selected = Vec::new();
     let mut clocks = BTreeMap::new();
@@ -111,7 +115,8 @@ fn select(records: &[Record], wanted_model: &str) -> Result<Vec<Step>, Violation
             KitEvent::decode(event)
             && model == wanted_model
         {
-            if clocks.insert(at.node, t_ns) > Some(t_ns) {
+            let previous_ns = clocks.insert(at.node, t_ns);
+            if previous_ns.is_some_and(|previous_ns| previous_ns > t_ns) {
                 return Err(Violation::undecided(format!(
                     "cannot order the operations: the clock went backwards before {at}. Repeat \
                      the run."
@@ -124,12 +129,13 @@ fn select(records: &[Record], wanted_model: &str) -> Result<Vec<Step>, Violation
     Ok(selected.into_iter().map(|(_, record)| record).collect())
 }
 
-/// The encoding has no types, so a value counts only if it prints as it did when it was recorded.
+/// Decodes a call or an outcome. The encoding has no types, so the value is accepted only if it
+/// prints as it did when it was recorded.
 fn read_value<T: DeserializeOwned>(
     Step { at, name, value, .. }: &Step,
     describe: impl Fn(&T) -> String,
 ) -> Result<T, Violation> {
-    // A hash map prints its entries in any order.
+    // Also compare the texts as sorted bytes, because a hash map prints its entries in any order.
     let sorted = |text: &str| {
         let mut bytes = Vec::from(text);
         bytes.sort_unstable();

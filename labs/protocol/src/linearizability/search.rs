@@ -6,17 +6,25 @@
 //! of the other's unknown operations dominates it. And of several equal calls, only the oldest
 //! unused one needs to be tried.
 //!
+//! The search extends *paths*, which are prefixes of an order, one operation at a time. The
+//! operation is given as a *choice*: an index into the next response's `pending` operations,
+//! followed by its `unknown` groups, latest first. The *best order* is the path that explains the
+//! most responses so far.
+//!
 //! - Choice: keep the order that explains the most responses, and try small changes to it first.
 //!   Costs only guide the search, which tries everything before it reports a violation.
 //! - Reason: a wrong guess may show much later, as when two values leave a queue.
 //! - Rejected: depth-first search, which first tries all combinations of the guesses in between.
 
 use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, BinaryHeap, HashMap};
 use std::rc::Rc;
 
 /// The steps that a call of the model counts for. It copies a state, which may be large.
 const MODEL_STEPS: usize = 10;
+/// The number of comparisons between paths that count for one step.
+const COMPARISONS_PER_STEP: usize = 16;
 /// The cost of a change to the best order. Going back twice as far for it costs 1 more. The costs
 /// were tuned on random histories of queues and logs.
 const CHANGE_COST: u64 = 3;
@@ -41,77 +49,156 @@ pub(super) struct Unexplained {
     pub(super) is_undecided: bool,
 }
 
+/// The effect of an operation on a state.
+#[derive(Clone, Copy)]
+pub(super) struct Transition {
+    pub(super) next_state: usize,
+    pub(super) result: usize,
+}
+
+/// Where a path ends: all that matters for its continuation, apart from its unknown operations.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 struct Configuration {
     /// The number of responses that are explained.
     position: usize,
     state: usize,
-    /// The operations that have taken effect but not returned.
+    /// The operations that have taken effect but not returned, in ascending order.
     early: Vec<usize>,
-    /// The first operation that got another result than it will return, and that result. The order
-    /// still explains the responses before it.
-    mismatch: Option<(usize, usize)>,
+    /// The first operation that got another result than it will return. The order still explains
+    /// the responses before it.
+    mismatch: Option<Mismatch>,
 }
 
-/// The beginning of an order.
+/// An operation, and the result that the model gave it instead of the recorded one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Mismatch {
+    operation: usize,
+    result: usize,
+}
+
+impl Configuration {
+    /// Whether the next response's operation has taken effect, with the right result.
+    fn explains_next_response(&self) -> bool {
+        self.early.first() == Some(&self.position)
+            && self.mismatch.is_none_or(|mismatch| mismatch.operation > self.position)
+    }
+}
+
+/// A prefix of an order.
 #[derive(Clone, Default)]
 struct Path {
     end: Configuration,
-    /// The unknown operations in it, as a bit set.
-    used: Vec<u64>,
-    /// The path that it extends, and the choice: an index into `pending`, followed by `unknown`.
-    parent: Option<(usize, usize)>,
+    /// The unknown operations in it, counted from the first unknown one.
+    used: BitSet,
+    /// `None` for the empty path.
+    parent: Option<Parent>,
     /// How many of the best order's choices at this position it has repeated.
     repeated: usize,
     is_dominated: bool,
+}
+
+/// The path that another one extends, and the choice that it adds.
+#[derive(Clone, Copy)]
+struct Parent {
+    path: usize,
+    choice: usize,
+}
+
+/// A set of numbers below a fixed limit.
+#[derive(Clone, Default)]
+struct BitSet {
+    words: Vec<u64>,
+}
+
+impl BitSet {
+    fn new(limit: usize) -> BitSet {
+        BitSet { words: vec![0; limit.div_ceil(64)] }
+    }
+
+    fn contains(&self, number: usize) -> bool {
+        self.words[number / 64] & (1 << (number % 64)) != 0
+    }
+
+    fn insert(&mut self, number: usize) {
+        self.words[number / 64] |= 1 << (number % 64);
+    }
+
+    fn is_subset(&self, other: &BitSet) -> bool {
+        self.words.iter().zip(&other.words).all(|(own, other)| own & !other == 0)
+    }
 }
 
 /// The search around one best order.
 #[derive(Default)]
 struct Round {
     furthest: Unexplained,
-    /// The best order's choices at each position, last first, as far as it has been taken back.
+    /// The best order's choices at each position, last first, as far as they have been undone.
     choices: HashMap<usize, Vec<usize>>,
     /// The paths to each configuration that no other dominates.
     seen: HashMap<Configuration, Vec<usize>>,
-    queue: BinaryHeap<(Reverse<u64>, usize, Task)>,
+    queue: BinaryHeap<QueuedTask>,
 }
 
+impl Round {
+    fn schedule(&mut self, task: Task, path: usize, cost: u64) {
+        self.queue.push(QueuedTask { cost: Reverse(cost), path, task });
+    }
+}
+
+/// The cheapest task runs first and, among equals, the one for the newest path.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedTask {
+    cost: Reverse<u64>,
+    path: usize,
+    task: Task,
+}
+
+/// What to do with a path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
-    /// Take back the last choice of a beginning of the best order, this far from its end.
-    Undo(usize),
+    /// Undo the last choice of this prefix of the best order, `distance` choices from its end.
+    Undo { distance: usize },
     /// Continue as the best order does, or else with the operation that returns next.
     Repeat,
+    /// Continue with this choice.
     Choose(usize),
 }
 
-/// Returns the next state and the result, given a state and an operation. State 0 is the initial
-/// one.
-type Apply<'a> = &'a mut dyn FnMut(usize, usize) -> (usize, usize);
+/// Applies an operation (the second argument) to a state (the first). State 0 is the initial one.
+type Apply<'a> = &'a mut dyn FnMut(usize, usize) -> Transition;
 
 /// States and results are numbers here, so that projects need not compile the search.
 pub(super) struct Search<'a> {
     responses: &'a [Response],
     apply: Apply<'a>,
-    /// What `apply` has returned.
-    transitions: HashMap<(usize, usize), (usize, usize)>,
+    /// What `apply` has returned, by state and operation.
+    transitions: HashMap<(usize, usize), Transition>,
+    /// All paths so far. Elsewhere, a path is an index into this list.
     paths: Vec<Path>,
     round: Round,
+    /// The work done so far.
     steps: usize,
 }
 
 impl<'a> Search<'a> {
     pub(super) fn new(responses: &'a [Response], apply: Apply<'a>) -> Search<'a> {
-        let (transitions, paths, round) = Default::default();
-        Search { responses, apply, transitions, paths, round, steps: 0 }
+        Search {
+            responses,
+            apply,
+            transitions: HashMap::new(),
+            paths: Vec::new(),
+            round: Round::default(),
+            steps: 0,
+        }
     }
 
     /// Returns `None` if some order explains all responses.
     pub(super) fn run(&mut self, max_steps: usize) -> Option<Unexplained> {
-        let unknown: usize = self.responses.last()?.unknown.iter().map(|group| group.len()).sum();
-        self.add(Path { used: vec![0; unknown.div_ceil(64)], ..Path::default() }, 0);
-        while let Some((Reverse(cost), path, task)) = self.round.queue.pop() {
+        // Start with the empty path.
+        let unknown_count = self.responses.last()?.unknown.iter().map(|group| group.len()).sum();
+        self.add(Path { used: BitSet::new(unknown_count), ..Path::default() }, 0);
+
+        while let Some(QueuedTask { cost: Reverse(cost), path, task }) = self.round.queue.pop() {
             self.steps += 1;
             if self.round.furthest.position == self.responses.len() {
                 return None;
@@ -120,11 +207,9 @@ impl<'a> Search<'a> {
                 self.round.furthest.is_undecided = true;
                 break;
             }
-            let Path { end, is_dominated, .. } = &self.paths[path];
-            let is_behind = end.mismatch.is_some_and(|(at, _)| at < self.round.furthest.position);
             match task {
-                Task::Undo(distance) => self.undo(path, distance),
-                _ if *is_dominated || is_behind => {}
+                Task::Undo { distance } => self.undo(path, distance),
+                _ if self.is_hopeless(path) => {}
                 Task::Repeat => self.repeat(path, cost),
                 Task::Choose(choice) => self.choose(path, choice, cost),
             }
@@ -132,133 +217,211 @@ impl<'a> Search<'a> {
         Some(self.round.furthest.clone())
     }
 
+    /// Whether a path is dominated, or has a wrong result for a response that the best order
+    /// explains.
+    fn is_hopeless(&self, path: usize) -> bool {
+        let Path { end, is_dominated, .. } = &self.paths[path];
+        let furthest = self.round.furthest.position;
+        *is_dominated || end.mismatch.is_some_and(|mismatch| mismatch.operation < furthest)
+    }
+
     /// Whether the operations of each group have the same effect wherever one of them was tried.
     pub(super) fn groups_behave_alike(&mut self) -> bool {
-        let groups = self.responses[self.round.furthest.position].unknown.iter();
-        let groups: HashMap<usize, &[usize]> =
-            groups.flat_map(|group| group.iter().map(|member| (*member, &group[..]))).collect();
+        let mut group_of: HashMap<usize, &[usize]> = HashMap::new();
+        for group in self.responses[self.round.furthest.position].unknown.iter() {
+            group_of.extend(group.iter().map(|member| (*member, &group[..])));
+        }
+
+        // Check each group once in each state. Its first member identifies it.
         let mut checked = BTreeSet::new();
-        self.transitions.iter().all(|(&(state, operation), &(next, _))| {
-            let group = groups.get(&operation).filter(|group| checked.insert((state, group[0])));
-            let mut others = group.into_iter().copied().flatten();
-            others.all(|other| *other == operation || (self.apply)(state, *other).0 == next)
-        })
+        for (&(state, operation), transition) in &self.transitions {
+            let Some(&group) = group_of.get(&operation) else { continue };
+            let is_unchecked = checked.insert((state, group[0]));
+            if !is_unchecked {
+                continue;
+            }
+            for &other in group {
+                if other != operation
+                    && (self.apply)(state, other).next_state != transition.next_state
+                {
+                    return false;
+                }
+            }
+        }
+        true
     }
 
+    /// Goes back one choice in the best order, so that other choices are tried from there.
     fn undo(&mut self, path: usize, distance: usize) {
-        let Some((parent, choice)) = self.paths[path].parent else { return };
+        let Some(parent) = self.paths[path].parent else { return };
         let cost = u64::from((distance + 1).ilog2());
-        let path = Path { repeated: 0, is_dominated: false, ..self.paths[parent].clone() };
-        self.round.choices.entry(path.end.position).or_default().push(choice);
-        self.round.queue.push((Reverse(cost), parent, Task::Undo(distance + 1)));
-        self.add(path, cost);
+        let prefix = Path { repeated: 0, is_dominated: false, ..self.paths[parent.path].clone() };
+
+        // Remember the choice, so that changed orders can repeat it, and go further back later.
+        self.round.choices.entry(prefix.end.position).or_default().push(parent.choice);
+        self.round.schedule(Task::Undo { distance: distance + 1 }, parent.path, cost);
+        self.add(prefix, cost);
     }
 
+    /// Extends a path as the best order does, and schedules the other choices at a higher cost.
     fn repeat(&mut self, path: usize, cost: u64) {
+        let child = match self.next_repeatable_choice(path) {
+            Some((index, choice)) => self.extend(path, choice, index + 1),
+            // Choice 0 is the operation that returns next.
+            None => self.extend(path, 0, 0),
+        };
+
+        // If that gave no wrong result, a change here is a little less promising.
+        let mut change_cost = cost + CHANGE_COST;
+        if child.as_ref().is_some_and(|child| child.end.mismatch.is_none()) {
+            change_cost += 1;
+        }
+        self.round.schedule(Task::Choose(0), path, change_cost);
+
+        if let Some(child) = child {
+            self.add_child(path, child, cost);
+        }
+    }
+
+    /// Returns the best order's next choice at the path's position, after its index among those
+    /// choices. Skips pending operations that have already taken effect in this path.
+    fn next_repeatable_choice(&self, path: usize) -> Option<(usize, usize)> {
         let Path { end, repeated, .. } = &self.paths[path];
         let pending = &self.responses[end.position].pending;
-        let choices = self.round.choices.get(&end.position).into_iter().flatten().rev();
-        let is_open = |choice: usize| pending.get(choice).is_none_or(|it| !end.early.contains(it));
-        let next = choices.copied().zip(1..).skip(*repeated).find(|(choice, _)| is_open(*choice));
-        let (choice, repeated) = next.unwrap_or_default();
-        let new = self.extend(path, choice, repeated);
-        let works = new.as_ref().is_some_and(|new| new.end.mismatch.is_none());
-        let change = cost + CHANGE_COST + u64::from(works);
-        self.round.queue.push((Reverse(change), path, Task::Choose(0)));
-        self.add_child(path, new, cost);
+        let choices = self.round.choices.get(&end.position)?;
+        for (index, &choice) in choices.iter().rev().enumerate().skip(*repeated) {
+            if pending.get(choice).is_none_or(|operation| !end.early.contains(operation)) {
+                return Some((index, choice));
+            }
+        }
+        None
     }
 
+    /// Extends a path with this choice, and schedules the next choice.
     fn choose(&mut self, path: usize, choice: usize, cost: u64) {
         let Path { end, repeated, .. } = &self.paths[path];
-        let Response { pending, unknown, .. } = &self.responses[end.position];
-        // An unknown operation usually takes effect at once or never, so old ones cost more.
-        let age_cost = |choice: usize| match choice.checked_sub(pending.len()) {
-            Some(age) => CHANGE_COST * u64::from(1 + (age + 1).ilog2()),
-            None => 0,
-        };
-        if choice + 1 < pending.len() + unknown.len() {
-            let cost = cost + age_cost(choice + 1) - age_cost(choice);
-            self.round.queue.push((Reverse(cost), path, Task::Choose(choice + 1)));
+        let response = &self.responses[end.position];
+        if choice + 1 < response.pending.len() + response.unknown.len() {
+            let next_cost = cost + age_cost(response, choice + 1) - age_cost(response, choice);
+            self.round.schedule(Task::Choose(choice + 1), path, next_cost);
         }
-        let new = self.extend(path, choice, *repeated);
-        self.add_child(path, new, cost);
+        if let Some(child) = self.extend(path, choice, *repeated) {
+            self.add_child(path, child, cost);
+        }
     }
 
-    fn add_child(&mut self, parent: usize, new: Option<Path>, cost: u64) {
-        let Some(new) = new else { return };
-        let is_wrong = new.end.mismatch != self.paths[parent].end.mismatch;
-        self.add(new, cost + if is_wrong { MISMATCH_COST } else { 0 });
+    /// Adds an extended path. If its last operation got a wrong result, it is continued last.
+    fn add_child(&mut self, parent: usize, child: Path, mut cost: u64) {
+        if child.end.mismatch != self.paths[parent].end.mismatch {
+            cost += MISMATCH_COST;
+        }
+        self.add(child, cost);
     }
 
-    /// Lets one more operation take effect.
+    /// Lets one more operation take effect. Returns `None` if the choice has none left.
     fn extend(&mut self, path: usize, choice: usize, repeated: usize) -> Option<Path> {
-        let old = &self.paths[path];
-        let Response { pending, unknown, .. } = &self.responses[old.end.position];
-        let bit = |operation: usize| {
-            let index = operation - self.responses.len();
-            (index / 64, 1 << (index % 64))
-        };
-        let operation = match choice.checked_sub(pending.len()) {
-            None => Some(pending[choice]).filter(|next| !old.end.early.contains(next))?,
-            Some(age) => {
-                let group = &unknown[unknown.len() - 1 - age];
-                let is_used = |&next: &usize| old.used[bit(next).0] & bit(next).1 != 0;
-                *group.get(group.partition_point(is_used))?
-            }
-        };
-        let transition = self.transitions.entry((old.end.state, operation));
-        let (state, result) = *transition.or_insert_with(|| {
-            self.steps += MODEL_STEPS;
-            (self.apply)(old.end.state, operation)
-        });
+        let operation = self.chosen_operation(&self.paths[path], choice)?;
+        let Transition { next_state, result } =
+            self.transition(self.paths[path].end.state, operation);
+        let mut child =
+            Path { parent: Some(Parent { path, choice }), repeated, ..self.paths[path].clone() };
+        child.end.state = next_state;
 
-        let mut new = Path { parent: Some((path, choice)), repeated, ..old.clone() };
-        new.end.state = state;
+        // An unknown operation has no result to check.
         let Some(response) = self.responses.get(operation) else {
-            new.used[bit(operation).0] |= bit(operation).1;
-            return Some(new);
+            child.used.insert(operation - self.responses.len());
+            return Some(child);
         };
-        let Configuration { position, early, mismatch, .. } = &mut new.end;
-        if result != response.result && mismatch.is_none_or(|(first, _)| operation < first) {
-            *mismatch = Some((operation, result));
+
+        // Record a wrong result, unless an operation that returns earlier has one too.
+        let end = &mut child.end;
+        if result != response.result && end.mismatch.is_none_or(|other| operation < other.operation)
+        {
+            end.mismatch = Some(Mismatch { operation, result });
         }
-        early.insert(early.partition_point(|other| *other < operation), operation);
-        while early.first() == Some(position) && mismatch.is_none_or(|(at, _)| at > *position) {
-            early.remove(0);
-            *position += 1;
-            new.repeated = 0;
+
+        // Advance past the responses that are now explained.
+        end.early.insert(end.early.partition_point(|other| *other < operation), operation);
+        while end.explains_next_response() {
+            end.early.remove(0);
+            end.position += 1;
+            child.repeated = 0;
         }
-        Some(new)
+        Some(child)
     }
 
+    /// Returns the operation for a choice, unless it has already taken effect. For a group of
+    /// unknown operations, this is the oldest unused one.
+    fn chosen_operation(&self, path: &Path, choice: usize) -> Option<usize> {
+        let Response { pending, unknown, .. } = &self.responses[path.end.position];
+        if let Some(operation) = pending.get(choice) {
+            return if path.end.early.contains(operation) { None } else { Some(*operation) };
+        }
+        let age = choice - pending.len();
+        let group = &unknown[unknown.len() - 1 - age];
+        let used_count =
+            group.partition_point(|member| path.used.contains(member - self.responses.len()));
+        group.get(used_count).copied()
+    }
+
+    /// Applies an operation to a state. Calls the model only the first time.
+    fn transition(&mut self, state: usize, operation: usize) -> Transition {
+        match self.transitions.entry((state, operation)) {
+            Entry::Occupied(entry) => *entry.get(),
+            Entry::Vacant(entry) => {
+                self.steps += MODEL_STEPS;
+                *entry.insert((self.apply)(state, operation))
+            }
+        }
+    }
+
+    /// Stores a path and schedules its continuation, unless another path dominates it.
     fn add(&mut self, path: Path, mut cost: u64) {
-        let (index, position) = (self.paths.len(), path.end.position);
+        let index = self.paths.len();
+        let position = path.end.position;
+
+        // A path that explains more responses than any other is the new best order.
         if position > self.round.furthest.position {
             self.round = Round::default();
             self.round.furthest.position = position;
-            self.round.queue.push((Reverse(1), index, Task::Undo(1)));
+            self.round.schedule(Task::Undo { distance: 1 }, index, 1);
             cost = 0;
         }
-        let Round { furthest, seen, queue, .. } = &mut self.round;
-        if let Some((_, result)) = path.end.mismatch.filter(|(at, _)| *at == position) {
-            furthest.possible_results.extend((position == furthest.position).then_some(result));
-            return self.paths.push(path);
-        }
-        let others = seen.entry(path.end.clone()).or_default();
-        self.steps += others.len() / 16;
-        let is_subset = |left: &[u64], right: &[u64]| {
-            left.iter().zip(right).all(|(left, right)| left & !right == 0)
-        };
-        if others.iter().any(|other| is_subset(&self.paths[*other].used, &path.used)) {
+
+        // A path with a wrong result for its next response ends here. The report shows that result.
+        if let Some(mismatch) = path.end.mismatch
+            && mismatch.operation == position
+        {
+            if position == self.round.furthest.position {
+                self.round.furthest.possible_results.insert(mismatch.result);
+            }
+            self.paths.push(path);
             return;
         }
-        others.retain(|other| {
+
+        // Compare it with the other paths to this configuration, and keep the undominated ones.
+        let others = self.round.seen.entry(path.end.clone()).or_default();
+        self.steps += others.len() / COMPARISONS_PER_STEP;
+        if others.iter().any(|other| self.paths[*other].used.is_subset(&path.used)) {
+            return;
+        }
+        for other in others.iter() {
             let other = &mut self.paths[*other];
-            other.is_dominated = is_subset(&path.used, &other.used);
-            !other.is_dominated
-        });
+            other.is_dominated = path.used.is_subset(&other.used);
+        }
+        others.retain(|other| !self.paths[*other].is_dominated);
         others.push(index);
-        queue.push((Reverse(cost), index, Task::Repeat));
+
+        self.round.schedule(Task::Repeat, index, cost);
         self.paths.push(path);
+    }
+}
+
+/// Returns the extra cost of a choice. An unknown operation usually takes effect at once or never,
+/// so older ones cost more.
+fn age_cost(response: &Response, choice: usize) -> u64 {
+    match choice.checked_sub(response.pending.len()) {
+        Some(age) => CHANGE_COST * u64::from(1 + (age + 1).ilog2()),
+        None => 0,
     }
 }
