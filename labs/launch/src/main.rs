@@ -16,41 +16,32 @@ use std::thread;
 const MOVED_TO_KIT: [&str; 8] =
     ["mutants", "variants", "book", "explore", "shrink", "demos", "reports", "page"];
 
+/// The exit code with which cargo reports a failed build.
+const BUILD_FAILED: u8 = 101;
+
 fn main() -> ExitCode {
+    // The alias passes the name of a package, followed by the user's arguments.
     let mut arguments = env::args_os().skip(1).peekable();
     let package = arguments.next().unwrap_or_default();
-    let is_kit_command =
-        arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
-    // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow
-    // down every student's first build.
-    let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
-    if is_chaos && !raftlab_cargo::has_store(raftlab_cargo::workspace_root()) {
+    let package = package.to_str().unwrap_or_default();
+    let subcommand = arguments.peek().and_then(|first| first.to_str()).unwrap_or_default();
+
+    let Programs { program, extra_programs } = match subcommand_programs(package, subcommand) {
+        Some(programs) => {
+            // The subcommand is the program itself, so it is not passed on.
+            arguments.next();
+            programs
+        }
+        None => package_programs(package, subcommand),
+    };
+    if program == "chaos" && !raftlab_cargo::has_store(raftlab_cargo::workspace_root()) {
         eprintln!("error: cannot run chaos: your course does not include the real servers");
         return ExitCode::from(2);
     }
-    let is_quiz = package == "labs" && arguments.next_if(|first| first == "quiz").is_some();
-    let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
-    let is_hunt = package == "labs" && arguments.next_if(|first| first == "hunt").is_some();
-    let cluster: &[&str] = &["kvserver", "kv"];
-    let (program, extra_programs): (&str, &[&str]) = match package.to_str() {
-        _ if is_lesson => ("lesson", &["kvserver-lesson", "kvserver"]),
-        Some("grading") => ("kit", &[]),
-        Some("grader") if is_kit_command => ("kit", &[]),
-        Some("grader") => ("grade", &[]),
-        // These commands are used together.
-        Some("raftlab-kvserver") => ("kvserver", cluster),
-        Some("raftlab-kv") => ("kv", cluster),
-        Some("tracecheck") => ("tracecheck", &[]),
-        _ if is_chaos => ("chaos", &["kvserver"]),
-        _ if is_quiz => ("quiz", &[]),
-        _ if is_hunt => ("hunt", &[]),
-        // The debugger shows a run with `tracecheck view`.
-        _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"]),
-        _ => ("labs", &[]),
-    };
+
     let result = match build(program, extra_programs) {
         Ok(Some(messages)) => run(&messages, program, extra_programs, arguments),
-        Ok(None) => Ok(ExitCode::from(101)),
+        Ok(None) => Ok(ExitCode::from(BUILD_FAILED)),
         Err(error) => Err(error.into()),
     };
     match result {
@@ -60,6 +51,43 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// The programs to build for a command.
+struct Programs {
+    /// The one to run.
+    program: &'static str,
+    /// Those that it starts, or that are used together with it.
+    extra_programs: &'static [&'static str],
+}
+
+/// Returns the programs for a subcommand that is a separate binary. For example, `cargo labs chaos`
+/// is one, because compiling the real-server code would slow down every student's first build.
+fn subcommand_programs(package: &str, subcommand: &str) -> Option<Programs> {
+    let (program, extra_programs): (&str, &[&str]) = match (package, subcommand) {
+        ("labs", "chaos") => ("chaos", &["kvserver"]),
+        ("labs", "quiz") => ("quiz", &[]),
+        ("labs", "hunt") => ("hunt", &[]),
+        ("grading", "lesson") => ("lesson", &["kvserver-lesson", "kvserver"]),
+        _ => return None,
+    };
+    Some(Programs { program, extra_programs })
+}
+
+/// Returns the programs for any other subcommand of a package.
+fn package_programs(package: &str, subcommand: &str) -> Programs {
+    let (program, extra_programs): (&str, &[&str]) = match package {
+        "grading" => ("kit", &[]),
+        "grader" if MOVED_TO_KIT.contains(&subcommand) => ("kit", &[]),
+        "grader" => ("grade", &[]),
+        "raftlab-kvserver" => ("kvserver", &["kvserver", "kv"]),
+        "raftlab-kv" => ("kv", &["kvserver", "kv"]),
+        "tracecheck" => ("tracecheck", &[]),
+        // The debugger shows a run with `tracecheck view`.
+        _ if subcommand == "step" => ("labs", &["tracecheck"]),
+        _ => ("labs", &[]),
+    };
+    Programs { program, extra_programs }
 }
 
 /// Builds a program, and the `extra_programs` that it needs. Returns cargo's JSON messages, or
@@ -73,6 +101,7 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<Option<String>> {
     cargo.arg("--manifest-path").arg(root.join("Cargo.toml"));
     cargo.args(packages(program, raftlab_cargo::is_starter(root)));
 
+    // Collect the JSON messages in a thread, and meanwhile forward cargo's progress.
     let mut child =
         cargo.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let stdout = child.stdout.take().expect("stdout is piped");
@@ -80,7 +109,7 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<Option<String>> {
     let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
     for line in stderr.split(b'\n') {
         let line = line?;
-        // The only line that cargo prints if everything is up to date.
+        // Hide the only line that cargo prints if everything is up to date.
         if !String::from_utf8_lossy(&line).contains("Finished") {
             io::stderr().write_all(&[&line[..], b"\n"].concat())?;
         }

@@ -24,18 +24,18 @@ pub fn build(
     let spinner = spinner(String::new());
     let changed_packages: BTreeSet<String> =
         mutants.iter().map(|generated| sources.package(&generated.path)).collect();
-    let combine_all = |mutants: &[GeneratedMutant]| {
-        combine(sources, mutants, |text, versions, path| {
-            program::with_versions(text, versions, Some(path))
-        })
-    };
+
+    // Each round replaces the texts, so those of the last round are the ones that compile.
     let mut valid_texts = BTreeMap::new();
     let mutants = keep_valid(mutants, |mutants| {
         spinner.set_message(format!("{package}: checking {} changes", mutants.len()));
-        let programs = combine_all(mutants)?;
+        let programs = combine(sources, mutants, |text, versions, path| {
+            program::with_versions(text, versions, Some(path))
+        })?;
         valid_texts = texts(&programs);
         Ok((programs, tree.errors(&valid_texts, &changed_packages)?))
     })?;
+
     spinner.set_message(format!("{package}: building {} mutants", mutants.len()));
     let outcome = tree.build_with(&valid_texts, package, name)?;
     spinner.finish_and_clear();
@@ -61,6 +61,8 @@ pub fn keep_valid<T>(
         if errors.is_empty() {
             return Ok(mutants);
         }
+
+        // Blame each error on the mutant in whose code it occurs.
         let mut invalid = BTreeSet::new();
         for error in &errors {
             let culprit =
@@ -74,11 +76,11 @@ pub fn keep_valid<T>(
                 errors[0].text
             )));
         }
-        let mut number = 0;
-        mutants.retain(|_| {
-            number += 1;
-            !invalid.contains(&number)
-        });
+        mutants = (1..)
+            .zip(mutants)
+            .filter(|(number, _)| !invalid.contains(number))
+            .map(|(_, mutant)| mutant)
+            .collect();
     }
     Err(CliError::failed(format!("the mutants still do not compile after {MAX_ROUNDS} rounds")))
 }
@@ -105,10 +107,12 @@ pub fn combine<'a>(
         let text = generated.mutant.body(text, &sources.bodies(&generated.path)[body]);
         versions.entry(&generated.path).or_default().push(Version { body, mutant: number, text });
     }
-    let program = |(path, versions): (&str, Vec<Version>)| {
+
+    let mut programs = BTreeMap::new();
+    for (path, versions) in versions {
         let program = generate(sources.text(path), &versions, path)
             .map_err(|error| CliError::usage(format!("{path}: {error}")))?;
-        Ok((path.to_owned(), program))
-    };
-    versions.into_iter().map(program).collect()
+        programs.insert(path.to_owned(), program);
+    }
+    Ok(programs)
 }

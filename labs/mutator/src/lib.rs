@@ -46,6 +46,7 @@ pub fn parse(text: &str) -> syn::Result<syn::File> {
     if prefix_len == 0 {
         return syn::parse_str(text);
     }
+    // Replace the prefix with spaces of the same length.
     syn::parse_str(&(" ".repeat(prefix_len) + &text[prefix_len..]))
 }
 
@@ -122,21 +123,27 @@ impl Mutant {
     /// Describes the change in one line: the old and the new code. Instructors' files contain these
     /// descriptions.
     pub fn describe(&self, text: &str) -> String {
-        let to_one_line = |text: &str| {
-            let words = text.lines().map(without_comment).flat_map(str::split_whitespace);
-            let line = words.collect::<Vec<_>>().join(" ");
-            match line.char_indices().nth(60) {
-                Some((end, _)) => format!("{}…", &line[..end]),
-                None => line,
-            }
-        };
         let old = to_one_line(&text[self.at.clone()]);
         let new = to_one_line(&self.new);
-        match (old.is_empty(), new.is_empty()) {
-            (_, true) => format!("without `{old}`"),
-            (true, _) => format!("`{new}` is added"),
-            _ => format!("`{new}` instead of `{old}`"),
+        if new.is_empty() {
+            format!("without `{old}`")
+        } else if old.is_empty() {
+            format!("`{new}` is added")
+        } else {
+            format!("`{new}` instead of `{old}`")
         }
+    }
+}
+
+/// Returns code on one line, without comments, and truncated if it is long.
+fn to_one_line(code: &str) -> String {
+    const MAX_CHARS: usize = 60;
+
+    let words = code.lines().map(without_comment).flat_map(str::split_whitespace);
+    let line = words.collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
     }
 }
 

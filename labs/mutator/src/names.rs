@@ -8,8 +8,25 @@ use syn::visit::{self, Visit};
 pub struct Names {
     /// For each field, the other fields of the struct with the same type.
     fields: BTreeMap<String, BTreeSet<String>>,
-    /// For each enum, its variants and their contents.
-    variants: BTreeMap<String, Vec<(String, String)>>,
+    /// For each enum, its variants.
+    variants: BTreeMap<String, Vec<Member>>,
+}
+
+/// A field or a variant.
+#[derive(Clone, Debug)]
+struct Member {
+    name: String,
+    /// The type of the field or the contents of the variant, as text.
+    ty: String,
+}
+
+/// Returns the names of the other members that have the same type as the one with this `name`.
+fn siblings<'a>(members: &'a [Member], name: &'a str) -> impl Iterator<Item = &'a String> {
+    let ty = members.iter().find(|member| member.name == name).map(|member| &member.ty);
+    members
+        .iter()
+        .filter(move |other| other.name != name && Some(&other.ty) == ty)
+        .map(|other| &other.name)
 }
 
 impl Names {
@@ -32,11 +49,7 @@ impl Names {
         variant: &'a str,
     ) -> impl Iterator<Item = &'a String> {
         let variants = self.variants.get(enum_name).map_or(&[][..], Vec::as_slice);
-        let payload = variants.iter().find(|(name, _)| name == variant).map(|(_, payload)| payload);
-        variants
-            .iter()
-            .filter(move |(name, other)| name != variant && Some(other) == payload)
-            .map(|(name, _)| name)
+        siblings(variants, variant)
     }
 }
 
@@ -47,29 +60,25 @@ fn type_text(tokens: &impl syn::spanned::Spanned) -> String {
 
 impl<'ast> Visit<'ast> for Names {
     fn visit_item_struct(&mut self, item: &'ast syn::ItemStruct) {
-        let fields: Vec<(String, String)> = item
-            .fields
-            .iter()
-            .filter_map(|field| Some((field.ident.as_ref()?.to_string(), type_text(&field.ty))))
-            .collect();
-        for (name, kind) in &fields {
-            let similar_fields =
-                fields.iter().filter(|(other, other_kind)| other != name && other_kind == kind);
-            self.fields
-                .entry(name.clone())
-                .or_default()
-                .extend(similar_fields.map(|(other, _)| other.clone()));
+        let mut fields = Vec::new();
+        for field in &item.fields {
+            if let Some(name) = &field.ident {
+                fields.push(Member { name: name.to_string(), ty: type_text(&field.ty) });
+            }
+        }
+        for Member { name, .. } in &fields {
+            self.fields.entry(name.clone()).or_default().extend(siblings(&fields, name).cloned());
         }
         visit::visit_item_struct(self, item);
     }
 
     fn visit_item_enum(&mut self, item: &'ast syn::ItemEnum) {
         let variants = item.variants.iter().map(|variant| {
-            let payload = match &variant.fields {
+            let ty = match &variant.fields {
                 syn::Fields::Unit => String::new(),
                 fields => type_text(fields),
             };
-            (variant.ident.to_string(), payload)
+            Member { name: variant.ident.to_string(), ty }
         });
         self.variants.insert(item.ident.to_string(), variants.collect());
         visit::visit_item_enum(self, item);

@@ -81,7 +81,8 @@ pub fn with_versions(
     }});
     match *MUTANT"
     );
-    generate(original, versions, &selector, path.map(|_| MAX_ITERATIONS), path)
+    let max_iterations = if path.is_some() { Some(MAX_ITERATIONS) } else { None };
+    generate(original, versions, &selector, max_iterations, path)
 }
 
 /// Like [`with_versions`], but the program can switch versions while it runs: each call of a
@@ -107,9 +108,12 @@ fn generate(
     max_iterations: Option<u32>,
     path: Option<&str>,
 ) -> syn::Result<Program> {
-    let with_limits = |body: &str| {
-        max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max))
+    let with_limits = |body: &str| match max_iterations {
+        Some(max) => with_loop_limits(body, max),
+        None => body.to_owned(),
     };
+
+    // Copy the file, and replace each body that has versions with a `match` that selects one.
     let mut program = Program::default();
     let mut copied_until = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
@@ -121,6 +125,7 @@ fn generate(
             program.text.push_str(&with_limits(&original[body.bytes]));
             continue;
         }
+
         let mut arms: Vec<(usize, String)> = body_versions
             .iter()
             .map(|version| (version.mutant, with_limits(&version.text)))
@@ -151,10 +156,10 @@ fn write_dispatch(selector: &str, arms: &[(usize, String)], original: &str, prog
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
-    let mut blocks = BlockCollector(Vec::new());
-    blocks.visit_file(&crate::parse(text)?);
-    blocks.0.sort_by_key(|block| block.start);
-    Ok(blocks.0)
+    let mut collector = BlockCollector { blocks: Vec::new() };
+    collector.visit_file(&crate::parse(text)?);
+    collector.blocks.sort_by_key(|block| block.start);
+    Ok(collector.blocks)
 }
 
 /// Returns the name of the innermost block around these bytes, as written to the [`COVERAGE_VAR`]
@@ -172,10 +177,11 @@ pub fn block_name(path: &str, blocks: &[Range<usize>], range: &Range<usize>) -> 
 fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String> {
     let mut out = String::new();
     let mut copied_until = body.start;
-    let blocks = (1..).zip(blocks(text)?);
-    for (number, block) in
-        blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end)
-    {
+    for (number, block) in (1..).zip(blocks(text)?) {
+        if block.start < body.start || block.end > body.end {
+            continue;
+        }
+        // Insert the code right after the opening brace.
         let offset = block.start + 1;
         let _ = write!(
             out,
@@ -193,11 +199,13 @@ fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<Str
     Ok(out)
 }
 
-struct BlockCollector(Vec<Range<usize>>);
+struct BlockCollector {
+    blocks: Vec<Range<usize>>,
+}
 
 impl<'ast> Visit<'ast> for BlockCollector {
     fn visit_block(&mut self, block: &'ast syn::Block) {
-        self.0.push(crate::bodies::byte_range(block));
+        self.blocks.push(crate::bodies::byte_range(block));
         visit::visit_block(self, block);
     }
 }
@@ -211,6 +219,7 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
     let Ok(block) = syn::parse_str::<syn::Block>(body) else { return body.to_owned() };
     let mut loops = LoopLimiter { insertions: Vec::new(), max_iterations };
     loops.visit_block(&block);
+
     // If two insertions have the same position, the one for the outer loop comes first.
     loops.insertions.sort_by_key(|(offset, _)| *offset);
     let mut out = String::with_capacity(body.len());
@@ -231,6 +240,7 @@ struct LoopLimiter {
 }
 
 impl LoopLimiter {
+    /// Wraps a loop in a block that declares a counter, and checks that at the start of its body.
     fn add(&mut self, node: &impl syn::spanned::Spanned, block: &syn::Block) {
         let node = node.span().byte_range();
         let body_start = block.brace_token.span.open().byte_range().end;

@@ -62,15 +62,20 @@ pub struct MarkerError {
 /// to exactly one function. Only the first such marker is reported.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
-    let markers = lines.iter().enumerate().filter_map(|(index, line)| {
-        let rest = line.trim().strip_prefix(MARKER)?;
+    let mut markers = Vec::new();
+    for (number, line) in (1..).zip(&lines) {
         // `// regional` is an ordinary comment.
-        (rest.is_empty() || rest.starts_with([' ', ':'])).then_some((index + 1, rest))
-    });
-    let markers: Vec<(usize, &str)> = markers.collect();
+        if let Some(rest) = line.trim().strip_prefix(MARKER)
+            && (rest.is_empty() || rest.starts_with([' ', ':']))
+        {
+            markers.push((number, rest));
+        }
+    }
     if markers.is_empty() {
         return Ok(Vec::new());
     }
+
+    // Match each marker with the function below it.
     let functions = functions(text)?;
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
@@ -93,7 +98,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
                 function.name, other.line
             )));
         }
-        let last_line = text[..function.body.end].rfind('\n').map_or(0, |newline| newline + 1);
+
         regions.push(Region {
             lab: lab.to_owned(),
             description: message.to_owned(),
@@ -101,13 +106,16 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
             output: function.output.clone().map(|output| text[output].to_owned()),
             line,
             body: function.body.clone(),
-            indent: text[last_line..]
-                .chars()
-                .take_while(|character| matches!(character, ' ' | '\t'))
-                .collect(),
+            indent: indent_at(text, function.body.end),
         });
     }
     Ok(regions)
+}
+
+/// Returns the indentation of the line that contains this offset.
+fn indent_at(text: &str, offset: usize) -> String {
+    let line_start = text[..offset].rfind('\n').map_or(0, |newline| newline + 1);
+    text[line_start..].chars().take_while(|character| matches!(character, ' ' | '\t')).collect()
 }
 
 /// Splits the rest of a marker line, after [`MARKER`], into the part and the description.
@@ -115,7 +123,10 @@ fn parse_lab_and_description(rest: &str) -> Option<(&str, &str)> {
     let (lab, description) = rest.strip_prefix(' ')?.split_once(':')?;
     let lab = lab.trim();
     let description = description.trim();
-    (!lab.is_empty() && !lab.contains(' ') && !description.is_empty()).then_some((lab, description))
+    if lab.is_empty() || lab.contains(' ') || description.is_empty() {
+        return None;
+    }
+    Some((lab, description))
 }
 
 /// Returns the next function below this line, if there are only comments, blank lines and the
@@ -131,7 +142,11 @@ fn function_below<'a>(
         .min_by_key(|function| function.line)?;
     let mut lines_between =
         lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
-    lines_between.all(|line| line.is_empty() || line.starts_with("//")).then_some(next)
+    if lines_between.all(|line| line.is_empty() || line.starts_with("//")) {
+        Some(next)
+    } else {
+        None
+    }
 }
 
 /// Returns the file with the bodies of all these regions replaced. `new_body` receives the region
@@ -161,22 +176,24 @@ pub fn replace_bodies<'a>(
 /// Returns an error if such a block has no end.
 pub fn split_solutions(text: &str, lab: &str) -> Result<(String, String), MarkerError> {
     let marker = format!("{SOLUTION_MARKER} {lab}: ");
-    let (mut kept, mut withheld) = (String::new(), String::new());
-    let mut first_line = None;
+    let mut remaining = String::new();
+    let mut withheld = String::new();
+    // Inside a block, the number of its first line.
+    let mut block_start = None;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        if first_line.is_none() && line.trim_start().starts_with(&marker) {
-            kept += &line.replacen(SOLUTION_MARKER, "//", 1);
-            first_line = Some(number);
-        } else if first_line.is_none() {
-            kept += line;
-        } else if line.trim() == SOLUTION_END {
-            first_line = None;
-        } else {
-            withheld += line;
+        match block_start {
+            None if line.trim_start().starts_with(&marker) => {
+                remaining += &line.replacen(SOLUTION_MARKER, "//", 1);
+                block_start = Some(number);
+            }
+            None => remaining += line,
+            Some(_) if line.trim() == SOLUTION_END => block_start = None,
+            Some(_) => withheld += line,
         }
     }
-    match first_line {
-        None => Ok((kept, withheld)),
+
+    match block_start {
+        None => Ok((remaining, withheld)),
         Some(line) => Err(MarkerError {
             line,
             message: format!("this block has no end; add the line `{SOLUTION_END}`"),
@@ -188,7 +205,8 @@ pub fn split_solutions(text: &str, lab: &str) -> Result<(String, String), Marker
 pub fn solution_markers(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(text.lines()).filter_map(|(number, line)| {
         let rest = line.trim_start().strip_prefix(SOLUTION_MARKER)?;
-        Some((number, parse_lab_and_description(rest)?.0))
+        let (lab, _) = parse_lab_and_description(rest)?;
+        Some((number, lab))
     })
 }
 
@@ -222,12 +240,14 @@ fn functions(text: &str) -> Result<Vec<Function>, MarkerError> {
         line: error.span().start().line,
         message: format!("invalid Rust: {error}"),
     })?;
-    let mut functions = FunctionCollector(Vec::new());
-    functions.visit_file(&file);
-    Ok(functions.0)
+    let mut collector = FunctionCollector { functions: Vec::new() };
+    collector.visit_file(&file);
+    Ok(collector.functions)
 }
 
-struct FunctionCollector(Vec<Function>);
+struct FunctionCollector {
+    functions: Vec<Function>,
+}
 
 impl FunctionCollector {
     fn add(&mut self, item: &impl Spanned, signature: &syn::Signature, body: &syn::Block) {
@@ -235,7 +255,7 @@ impl FunctionCollector {
             syn::ReturnType::Type(_, output) => Some(output.span().byte_range()),
             syn::ReturnType::Default => None,
         };
-        self.0.push(Function {
+        self.functions.push(Function {
             name: signature.ident.to_string(),
             output,
             first_line: item.span().start().line,

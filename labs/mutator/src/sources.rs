@@ -70,8 +70,15 @@ struct Source {
     package: String,
     text: String,
     bodies: Vec<Body>,
-    /// For each function, the part that it belongs to, and whether students write it.
-    labs: Vec<(String, bool)>,
+    /// For each of the `bodies`, who writes it.
+    owners: Vec<Owner>,
+}
+
+/// The part to which a function belongs, and whether students write it.
+#[derive(Clone, Debug)]
+struct Owner {
+    lab: String,
+    is_student_code: bool,
 }
 
 impl Source {
@@ -81,17 +88,18 @@ impl Source {
         let bodies = crate::bodies(&text).map_err(|error| parse_error(path, error))?;
         let regions = regions::find(&text).map_err(|error| parse_error(path, error.message))?;
 
-        let mut labs = Vec::new();
+        let mut owners = Vec::new();
         for body in &bodies {
+            // Find the region with the same position in the text, not just with equal code.
             let body_text = &text[body.bytes.clone()];
             let region = regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
-            labs.push(match region {
-                Some(region) => (region.lab.clone(), true),
+            owners.push(match region {
+                Some(region) => Owner { lab: region.lab.clone(), is_student_code: true },
                 // Files without markers contain a student's own design.
-                None => (part.lab.clone(), regions.is_empty()),
+                None => Owner { lab: part.lab.clone(), is_student_code: regions.is_empty() },
             });
         }
-        Ok(Source { package: package_of(path, workspace), text, bodies, labs })
+        Ok(Source { package: package_of(path, workspace), text, bodies, owners })
     }
 }
 
@@ -199,7 +207,7 @@ impl Sources {
                 crate::program::blocks(&source.text).map_err(|error| parse_error(path, error))?;
 
             for mutant in result.mutants {
-                let (lab, is_student_code) = source.labs[mutant.body].clone();
+                let Owner { lab, is_student_code } = source.owners[mutant.body].clone();
                 let package = self.part(&lab).map_or("", tested_package).to_owned();
                 let function = source.bodies[mutant.body].name.clone();
                 let block = crate::program::block_name(path, &blocks, &mutant.at);
@@ -226,10 +234,11 @@ fn tested_package(part: &Part) -> &str {
 /// Returns the name of the package that contains this file, read from its manifest.
 fn package_of(path: &str, files: &Files) -> String {
     let folder = path.split_once("/src/").map_or(path, |(folder, _)| folder);
-    let manifest =
-        files.get(&format!("{folder}/Cargo.toml")).map(|bytes| String::from_utf8_lossy(bytes));
-    let manifest: Option<toml_edit::DocumentMut> = manifest.and_then(|text| text.parse().ok());
-    let name = manifest
-        .and_then(|manifest| Some(manifest.get("package")?.get("name")?.as_str()?.to_owned()));
-    name.unwrap_or_else(|| folder.to_owned())
+    let manifest = files.get(&format!("{folder}/Cargo.toml"));
+    manifest.and_then(|bytes| package_name(bytes)).unwrap_or_else(|| folder.to_owned())
+}
+
+fn package_name(manifest: &[u8]) -> Option<String> {
+    let manifest: toml_edit::DocumentMut = String::from_utf8_lossy(manifest).parse().ok()?;
+    Some(manifest.get("package")?.get("name")?.as_str()?.to_owned())
 }

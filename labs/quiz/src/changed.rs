@@ -34,9 +34,11 @@ pub struct MutatedProgram {
 /// A cached build for a part. It is valid as long as the code does not change.
 #[derive(Debug, Serialize, Deserialize)]
 struct CachedBuild {
+    /// The fingerprint of what was built.
     code: String,
     /// The changes that compile, as indexes into the full list.
     kept: Vec<usize>,
+    /// The path of each binary, and the directory of its package.
     programs: Vec<(PathBuf, PathBuf)>,
 }
 
@@ -55,13 +57,17 @@ impl MutatedProgram {
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         mutants::sources::require_rust(&student_files, part)?;
+
+        // Select the changes, from this part and those before it.
         let parts = student_files.up_to(part).unwrap_or_default();
         let candidates =
             sources.generate(|change| parts.iter().any(|part| part.lab == change.lab))?;
         let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
-        let Some(first) = candidates.first() else {
+        let Some(package) = candidates.first().map(|change| change.package.clone()) else {
             return Err(unknown_part_error(&student_files, part));
         };
+
+        // Reuse the previous build if it is of the same code.
         let directory = sharing::copy_directory(&workspace.root, "mutants")?;
         let cache_file = directory.join(format!("{part}.json"));
         let code = fingerprint::code(&files)?;
@@ -70,28 +76,18 @@ impl MutatedProgram {
         if let Some((changes, suites)) = load_cached_build(&cache_file, &code, &candidates) {
             return Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code });
         }
+
+        // Otherwise, replace it.
         remove_programs(&cache_file);
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
-        // Several parts share a package, and several workspaces may share a build directory.
+        // The name must be unique, because parts share packages and workspaces share build
+        // directories.
         let name = format!("{part}-{code}");
         let (changes, suites) =
-            compile::build(&mut tree, &sources, &first.package.clone(), &name, candidates.clone())?;
+            compile::build(&mut tree, &sources, &package, &name, candidates.clone())?;
         drop(tree);
-        let is_kept = |change: &GeneratedMutant| {
-            changes
-                .iter()
-                .any(|other| (&other.path, &other.mutant) == (&change.path, &change.mutant))
-        };
-        let kept_indexes =
-            (0..candidates.len()).filter(|index| is_kept(&candidates[*index])).collect();
-        let programs = suites
-            .iter()
-            .map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
-        let cache =
-            CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
-        // If the cache entry cannot be written, the next run builds the program again.
-        let _ = std::fs::write(&cache_file, serde_json::to_vec(&cache).unwrap_or_default());
+        store_cached_build(&cache_file, &code, &candidates, &changes, &suites);
         Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code })
     }
 
@@ -115,6 +111,31 @@ fn remove_programs(cache_file: &Path) {
         // The file may have been deleted already.
         let _ = std::fs::remove_file(path);
     }
+}
+
+/// Records a build for [`load_cached_build`]. `changes` are the `candidates` that compile.
+fn store_cached_build(
+    cache_file: &Path,
+    code: &str,
+    candidates: &[GeneratedMutant],
+    changes: &[GeneratedMutant],
+    suites: &[Suite],
+) {
+    let mut cache = CachedBuild { code: code.to_owned(), kept: Vec::new(), programs: Vec::new() };
+    for (index, candidate) in candidates.iter().enumerate() {
+        if changes
+            .iter()
+            .any(|change| change.path == candidate.path && change.mutant == candidate.mutant)
+        {
+            cache.kept.push(index);
+        }
+    }
+    for Suite { binary, .. } in suites {
+        cache.programs.push((binary.path().to_owned(), binary.directory().to_owned()));
+    }
+
+    // If the cache entry cannot be written, the next run builds the program again.
+    let _ = std::fs::write(cache_file, serde_json::to_vec(&cache).unwrap_or_default());
 }
 
 /// Returns the cached build if it is valid for this code.
@@ -149,6 +170,8 @@ pub fn select_changes(
     else {
         return Vec::new();
     };
+
+    // Group the package's changes by function, and put the preferred functions first.
     let mut functions: BTreeMap<(String, usize), Vec<GeneratedMutant>> = BTreeMap::new();
     for change in candidates.into_iter().filter(|change| change.package == package) {
         functions.entry((change.path.clone(), change.mutant.body)).or_default().push(change);
@@ -157,6 +180,8 @@ pub fn select_changes(
     let size = functions.iter().map(Vec::len).sum::<usize>();
     fastrand::Rng::with_seed(size as u64).shuffle(&mut functions);
     functions.sort_by_key(|changes| (changes[0].lab != part, !changes[0].is_student_code));
+
+    // Add whole functions until the limit is reached.
     let mut selected: Vec<GeneratedMutant> = Vec::new();
     for changes in functions {
         let limit = if changes[0].lab == part { max_changes } else { max_changes.min(MIN_CHANGES) };

@@ -12,20 +12,23 @@ pub type Outcome = Vec<String>;
 
 /// Formats these outcomes as choices. Phrases common to all of them are omitted.
 pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
-    let is_common = |phrase: &String| outcomes.iter().all(|outcome| outcome.contains(phrase));
-    let format_choice = |outcome: &Outcome| {
-        let mut unique_phrases: Vec<&str> =
-            outcome.iter().filter(|phrase| !is_common(phrase)).map(String::as_str).collect();
-        let is_truncated = unique_phrases.len() > MAX_PHRASES;
-        unique_phrases.truncate(MAX_PHRASES);
-        match unique_phrases.as_slice() {
-            [] => "none of these".to_owned(),
-            unique_phrases => {
-                format!("{}{}", unique_phrases.join("; "), if is_truncated { "; …" } else { "" })
-            }
-        }
-    };
-    outcomes.iter().map(format_choice).collect()
+    outcomes.iter().map(|outcome| format_choice(outcome, outcomes)).collect()
+}
+
+fn format_choice(outcome: &Outcome, all_outcomes: &[Outcome]) -> String {
+    let mut phrases: Vec<&str> = outcome
+        .iter()
+        .filter(|phrase| !all_outcomes.iter().all(|other| other.contains(phrase)))
+        .map(String::as_str)
+        .collect();
+    if phrases.is_empty() {
+        return "none of these".to_owned();
+    }
+    if phrases.len() > MAX_PHRASES {
+        phrases.truncate(MAX_PHRASES);
+        phrases.push("…");
+    }
+    phrases.join("; ")
 }
 
 /// A step in which a server behaves differently after a change.
@@ -42,17 +45,22 @@ impl Fork {
     /// changed run from position `index` on. Returns `None` if the difference does not belong to
     /// one step, for example if only the time differs.
     pub fn at(records: &[Record], index: usize, other: &[Record]) -> Option<Fork> {
-        let original = records.get(index)?;
-        let other = other.first()?;
-        let last = index.checked_sub(1).map(|last| Step::from_record(&records[last]));
-        // One run is still in this step, but the other may already have moved on.
-        let continued_step = last.filter(|last| {
-            *last == Step::from_record(original) || *last == Step::from_record(other)
-        });
-        let step = continued_step.or_else(|| {
-            Some(Step::from_record(original)).filter(|step| *step == Step::from_record(other))
-        })?;
-        Some(Fork { step, position: index })
+        let original_step = Step::from_record(records.get(index)?);
+        let other_step = Step::from_record(other.first()?);
+
+        // If either run continues the previous step, they diverge there. The other one may already
+        // have moved on.
+        if let Some(previous) = records[..index].last().map(Step::from_record)
+            && (previous == original_step || previous == other_step)
+        {
+            return Some(Fork { step: previous, position: index });
+        }
+
+        // Otherwise, both must begin the same new step.
+        if original_step != other_step {
+            return None;
+        }
+        Some(Fork { step: original_step, position: index })
     }
 
     /// Returns the step in which a server behaves differently in the other run, if there is one.
@@ -60,7 +68,10 @@ impl Fork {
         let (index, other) = original.diverges_from(other)?;
         let records = original.records();
         let fork = Fork::at(&records, index, &other)?;
-        (fork.outcome(&records[index..]) != fork.outcome(&other)).then_some(fork)
+        if fork.outcome(&records[index..]) == fork.outcome(&other) {
+            return None;
+        }
+        Some(fork)
     }
 
     /// Returns the position of the step's last record.

@@ -2,7 +2,7 @@
 
 use crate::fork::Fork;
 use crate::maker::QuestionGenerator;
-use crate::played::{ChangeEffect, Outcomes, ReplayedRun, Run, consequence};
+use crate::played::{ChangeEffect, Failures, Outcomes, ReplayedRun, Run, consequence};
 use crate::run::Trace;
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -15,14 +15,16 @@ impl QuestionGenerator {
         let records = run.trace.records();
         let numbers = self.reachable_changes(&run)?;
         let effects = self.measure_effects(&run, &records, &numbers)?;
+
+        // Group the changes by where they first make a difference, and then by its outcome.
         let mut forks: BTreeMap<usize, (Fork, Outcomes)> = BTreeMap::new();
-        let with_fork =
-            |(number, effects): (&usize, &ChangeEffect)| Some((*number, effects.fork.clone()?));
-        for (number, (fork, outcome)) in effects.iter().filter_map(with_fork) {
-            let (_, outcomes) =
-                forks.entry(fork.position).or_insert_with(|| (fork, Outcomes::new()));
-            outcomes.entry(outcome).or_default().push(number);
+        for (number, effect) in &effects {
+            let Some((fork, outcome)) = &effect.fork else { continue };
+            let (_, outcomes) = forks.entry(fork.position).or_insert((*fork, Outcomes::new()));
+            outcomes.entry(outcome.clone()).or_default().push(*number);
         }
+
+        // Drop the outcomes that read the same as that of the unchanged code.
         let mut forks: Vec<(Fork, Outcomes)> = forks.into_values().collect();
         for (fork, outcomes) in &mut forks {
             outcomes.remove(&fork.outcome(&records[fork.position..]));
@@ -45,6 +47,7 @@ impl QuestionGenerator {
         forks
     }
 
+    /// Replays the run with each of these changes, and compares it with the original `records`.
     fn measure_effects(
         &self,
         run: &Run,
@@ -52,7 +55,8 @@ impl QuestionGenerator {
         numbers: &[usize],
     ) -> Result<BTreeMap<usize, ChangeEffect>, CliError> {
         self.replay_each(run, numbers, |other: Trace| {
-            let [rule, consequence] = [true, false].map(|rules| consequence(&other.line, rules));
+            let rule = consequence(&other.line, Failures::RulesOnly);
+            let consequence = consequence(&other.line, Failures::All);
             let fork = run.trace.diverges_from(&other).and_then(|(index, other)| {
                 Fork::at(records, index, &other).map(|fork| (fork, fork.outcome(&other)))
             });
@@ -67,12 +71,14 @@ impl QuestionGenerator {
         replayed: &ReplayedRun,
         changes: &[usize],
     ) -> Result<bool, CliError> {
-        let baseline = self.replay_each(&replayed.run, &[0], |replay| {
-            replay.is_same_as(&replayed.run.trace).then_some(())
-        })?;
-        if baseline.is_empty() {
+        // Number 0 is the unchanged code.
+        let original = &replayed.run.trace;
+        let is_same =
+            self.replay_each(&replayed.run, &[0], |replay| Some(replay.is_same_as(original)))?;
+        if is_same.get(&0) != Some(&true) {
             return Ok(false);
         }
+
         let replay = self.measure_effects(&replayed.run, &replayed.records, changes)?;
         Ok(changes.iter().all(|change| replay.get(change) == replayed.effects.get(change)))
     }

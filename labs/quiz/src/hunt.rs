@@ -192,26 +192,24 @@ impl QuestionGenerator {
     /// Evaluates this change as a bug. Returns `None` if it is too easy or too hard to find.
     fn evaluate(&self, number: usize) -> Result<Option<PlantedBug>, CliError> {
         let tests = self.count_tests();
-        let failed = |lines: &[RunLine]| -> Vec<RunLine> {
-            lines.iter().filter(|line| line.verdict != RunVerdict::Pass).cloned().collect()
-        };
-        // Each test stops at its first failure, so no test is listed twice.
-        let is_detectable = |failed: &[RunLine]| {
-            failed.len() * 2 <= tests && failed.iter().all(|line| broken_check(line).is_some())
-        };
-        let lines = self.run_all_tests(number, |lines| !is_detectable(&failed(lines)))?;
-        let mut failed = failed(&lines);
+        let lines = self.run_all_tests(number, |lines| !is_suitable(&failed_runs(lines), tests))?;
+        let mut failed = failed_runs(&lines);
         // A run that does not finish cannot be shown in the debugger.
-        if failed.is_empty() || !is_detectable(&failed) || self.unfinished_test(&lines).is_some() {
+        if failed.is_empty()
+            || !is_suitable(&failed, tests)
+            || self.unfinished_test(&lines).is_some()
+        {
             return Ok(None);
         }
         let failing_tests = failed.iter().map(|line| line.scenario.clone()).collect();
+
+        // Check that students can step through the shortest failing run.
         failed.sort_by_key(|line| line.events);
         let steps = failed.iter().find_map(|line| self.count_steps(number, line));
         if steps.is_some_and(|steps| steps > MAX_STEPS) {
             return Ok(None);
         }
-        let broken_checks = failed.iter().filter_map(broken_check).collect();
+        let broken_checks = failed.iter().filter_map(|line| broken_check(line)).collect();
         Ok(Some(PlantedBug {
             change: self.change(number).clone(),
             failing_tests,
@@ -223,12 +221,25 @@ impl QuestionGenerator {
 
     /// Returns the number of steps that the debugger shows for this run.
     fn count_steps(&self, number: usize, line: &RunLine) -> Option<usize> {
-        let suite = self.program.suites.first().filter(|_| self.program.has_scripts())?;
+        if !self.program.has_scripts() {
+            return None;
+        }
+        let suite = self.program.suites.first()?;
         let program = self.program.program(&suite.binary, number);
         let (script, _) =
             convert_run(&program, &line.scenario, line.seed, &self.program.root).ok()?;
         Some(script.steps.len())
     }
+}
+
+fn failed_runs(lines: &[RunLine]) -> Vec<&RunLine> {
+    lines.iter().filter(|line| line.verdict != RunVerdict::Pass).collect()
+}
+
+/// Whether at most half of the tests fail, and each because of a rule or an expectation. A test
+/// stops at its first failure, so none is counted twice.
+fn is_suitable(failed: &[&RunLine], test_count: usize) -> bool {
+    failed.len() * 2 <= test_count && failed.iter().all(|line| broken_check(line).is_some())
 }
 
 /// Returns the rule or test expectation that this run breaks. Returns `None` if the code panicked

@@ -1,7 +1,7 @@
 //! Runs the student's code and its changes, and creates the questions.
 
 use crate::changed::MutatedProgram;
-use crate::played::{Moment, ReplayedRun, Run, consequence, without_details};
+use crate::played::{Failures, Moment, ReplayedRun, Run, consequence, without_details};
 use crate::question::{Question, change_location};
 use crate::run::{RUN_TIMEOUT, Trace, with_temp_dir};
 use anyhow::Context;
@@ -60,9 +60,15 @@ pub struct QuestionGenerator {
     pub(crate) used_changes: BTreeSet<usize>,
     /// Tests that produced a run that was too long.
     long_tests: BTreeSet<String>,
-    /// The runs used for questions so far, each with its remaining question quota.
-    replayed_runs: Vec<(ReplayedRun, usize)>,
+    /// The runs that have been replayed and may supply more questions.
+    replayed_runs: Vec<CachedRun>,
     questions_per_run: usize,
+}
+
+/// A replayed run, and the number of questions that it may still supply.
+struct CachedRun {
+    replayed: ReplayedRun,
+    remaining_questions: usize,
 }
 
 impl QuestionGenerator {
@@ -105,11 +111,15 @@ impl QuestionGenerator {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
-        let kinds = [QuestionGenerator::which_line, QuestionGenerator::what_if];
-        match kinds[number % 2](self)? {
-            None => kinds[(number + 1) % 2](self),
-            question => Ok(question),
+        // The two kinds alternate. If one has no question left, the other is tried.
+        let mut kinds = [QuestionGenerator::which_line, QuestionGenerator::what_if];
+        kinds.rotate_left(number % 2);
+        for ask in kinds {
+            if let Some(question) = ask(self)? {
+                return Ok(Some(question));
+            }
         }
+        Ok(None)
     }
 
     /// Returns the code that the questions are about.
@@ -140,49 +150,72 @@ impl QuestionGenerator {
         &mut self,
         mut ask: impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
     ) -> Result<Option<T>, CliError> {
-        let mut earlier_runs = std::mem::take(&mut self.replayed_runs);
+        match self.find_in_cached_runs(&mut ask)? {
+            Some(question) => Ok(Some(question)),
+            None => self.find_in_new_runs(&mut ask),
+        }
+    }
+
+    fn find_in_cached_runs<T>(
+        &mut self,
+        ask: &mut impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
+    ) -> Result<Option<T>, CliError> {
+        // Move the runs out for the duration of the loop, because `ask` borrows `self` mutably.
+        let mut runs = std::mem::take(&mut self.replayed_runs);
         let mut question = None;
-        for (number, (replayed, remaining)) in earlier_runs.iter_mut().enumerate() {
-            question = ask(self, replayed, number)?;
+        for (number, run) in runs.iter_mut().enumerate() {
+            question = ask(self, &run.replayed, number)?;
             if question.is_some() {
-                *remaining -= 1;
+                run.remaining_questions -= 1;
                 break;
             }
         }
-        earlier_runs.retain(|(_, remaining)| *remaining > 0);
-        self.replayed_runs = earlier_runs;
-        if question.is_some() {
-            return Ok(question);
-        }
+        runs.retain(|run| run.remaining_questions > 0);
+        self.replayed_runs = runs;
+        Ok(question)
+    }
+
+    fn find_in_new_runs<T>(
+        &mut self,
+        ask: &mut impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
+    ) -> Result<Option<T>, CliError> {
+        // Leave out explorations. Replaying one with each change would take thousands of runs.
         let mut tests = self.tests();
-        // Replaying an exploration with each change would take thousands of runs.
         tests.retain(|(_, test)| {
             test.seeded
                 || !self.program.has_scripts()
                 || script_path(&test.name, &self.program.root).is_some()
         });
-        let mut passed = !self.replayed_runs.is_empty();
+
+        let mut has_passed_a_test = !self.replayed_runs.is_empty();
         for number in self.replayed_runs.len()..MAX_RUNS {
+            // Run a random test with the unchanged code. It must pass, and be short.
             tests.retain(|(_, test)| !self.long_tests.contains(&test.name));
             let Some((binary, test)) = self.rng.choice(&tests).cloned() else { break };
             let seed = if test.seeded { self.rng.u64(0..1_000) } else { 0 };
             let trace = self.trace(&binary, 0, &test.name, seed)?;
             let Some(trace) = trace.filter(Trace::passed) else { continue };
-            passed = true;
+            has_passed_a_test = true;
             if trace.line.events > MAX_EVENTS {
                 self.long_tests.insert(test.name);
                 continue;
             }
+
+            // Replay it with the changes, and cache the result for later questions.
             let replayed =
                 self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
             let question = ask(self, &replayed, number)?;
-            let remaining = self.questions_per_run - usize::from(question.is_some());
-            self.replayed_runs.push((replayed, remaining));
+            let mut remaining_questions = self.questions_per_run;
+            if question.is_some() {
+                remaining_questions -= 1;
+            }
+            self.replayed_runs.push(CachedRun { replayed, remaining_questions });
             if question.is_some() {
                 return Ok(question);
             }
         }
-        if passed {
+
+        if has_passed_a_test {
             return Ok(None);
         }
         Err(CliError::usage(format!(
@@ -192,12 +225,15 @@ impl QuestionGenerator {
         )))
     }
 
+    /// Returns the part's tests, each with the program that runs it.
     fn tests(&self) -> Vec<(Binary, Listed)> {
-        let tests_in = |suite: &Suite| {
-            let tests = suite.scenarios.iter().filter(|test| test.part == self.part);
-            tests.map(|test| (suite.binary.clone(), test.clone())).collect::<Vec<_>>()
-        };
-        self.program.suites.iter().flat_map(tests_in).collect()
+        let mut tests = Vec::new();
+        for Suite { binary, scenarios } in &self.program.suites {
+            for test in scenarios.iter().filter(|test| test.part == self.part) {
+                tests.push((binary.clone(), test.clone()));
+            }
+        }
+        tests
     }
 
     /// Runs a test with this change. Number 0 is the unchanged code.
@@ -215,16 +251,14 @@ impl QuestionGenerator {
     /// itself if it cannot be converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
         let program = self.program.program(&run.binary, 0);
-        let converted_script = if self.program.has_scripts() {
-            convert_run(&program, &run.test.name, run.seed, &self.program.root).ok()
-        } else {
-            None
-        };
-        let file = self.temp_dir.path().join("run.script");
         let mut scripted_run = Run { script: None, ..run.clone() };
-        if let Some((script, _)) =
-            converted_script.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS)
+        if self.program.has_scripts()
+            && let Ok((script, _)) =
+                convert_run(&program, &run.test.name, run.seed, &self.program.root)
+            && script.steps.len() <= MAX_SCRIPT_STEPS
         {
+            // Use the script only if it passes, as the run did.
+            let file = self.temp_dir.path().join("run.script");
             std::fs::write(&file, script.text())
                 .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&program, &file)?;
@@ -242,7 +276,7 @@ impl QuestionGenerator {
         let is_reached = |number: &usize| covered.contains(&self.program.changes[number - 1].block);
         let mut numbers: Vec<usize> = (1..=self.program.changes.len()).filter(is_reached).collect();
         self.rng.shuffle(&mut numbers);
-        // A question about lines needs four deletions.
+        // Put deletions first, because a question about lines needs four of them.
         numbers.sort_by_key(|number| self.change(*number).mutant.kind != Kind::Removed);
         numbers.truncate(MAX_CHANGES);
         Ok(numbers)
@@ -258,22 +292,15 @@ impl QuestionGenerator {
     ) -> Result<BTreeMap<usize, T>, CliError> {
         let results = Mutex::new(BTreeMap::new());
         let queue = Mutex::new(numbers.iter());
-        let time_limit = run.trace.time_limit();
+
+        // Each thread takes changes from the queue until it is empty.
         let work = || -> Result<(), CliError> {
             loop {
-                let Some(&number) = queue.lock().expect("a worker thread panicked").next() else {
-                    return Ok(());
-                };
-                let program = self
-                    .program
-                    .program(&run.binary, number)
-                    .with_variable(TIME_LIMIT_VAR, &time_limit);
-                let trace = match &run.script {
-                    None => Trace::from_test(&program, &run.test.name, run.seed)?,
-                    Some((_, script)) => Trace::from_script(&program, script).ok(),
-                };
-                let result = trace.and_then(&inspect).map(|result| (number, result));
-                results.lock().expect("a worker thread panicked").extend(result);
+                let next = queue.lock().expect("a worker thread panicked").next();
+                let Some(&number) = next else { return Ok(()) };
+                if let Some(result) = self.replay(run, number)?.and_then(&inspect) {
+                    results.lock().expect("a worker thread panicked").insert(number, result);
+                }
             }
         };
         std::thread::scope(|scope| {
@@ -283,6 +310,16 @@ impl QuestionGenerator {
                 .try_for_each(|worker| worker.join().expect("a worker thread panicked"))
         })?;
         Ok(results.into_inner().expect("a worker thread panicked"))
+    }
+
+    /// Replays the run with one change. Returns `None` if it gives no result.
+    fn replay(&self, run: &Run, number: usize) -> Result<Option<Trace>, CliError> {
+        let program = self.program.program(&run.binary, number);
+        let program = program.with_variable(TIME_LIMIT_VAR, &run.trace.time_limit());
+        match &run.script {
+            None => Trace::from_test(&program, &run.test.name, run.seed),
+            Some((_, script)) => Ok(Trace::from_script(&program, script).ok()),
+        }
     }
 
     /// Runs all of the part's tests with this change, stopping each at its first failing seed.
@@ -303,9 +340,9 @@ impl QuestionGenerator {
             let request = request(names, Seeds::UntilFailure(SEEDS));
             let (_dir, program) = with_temp_dir(&self.program.program(&suite.binary, number))?;
             program.run_while(&request, Some(RUN_TIMEOUT), |line| {
-                let has_result = line.is_some();
-                lines.extend(line);
-                has_result && !should_stop(&lines)
+                let Some(line) = line else { return false };
+                lines.push(line);
+                !should_stop(&lines)
             })?;
         }
         Ok(lines)
@@ -324,7 +361,7 @@ impl QuestionGenerator {
         let (_dir, program) = with_temp_dir(&self.program.program(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
-            reports.push(consequence(&line, false).map(|report| without_details(&report)));
+            reports.push(consequence(&line, Failures::All).map(|report| without_details(&report)));
         })?;
         reports.resize(seeds as usize, None);
         Ok(reports)

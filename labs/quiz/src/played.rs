@@ -51,17 +51,32 @@ pub(crate) struct ChangeEffect {
     pub(crate) consequence: Option<String>,
 }
 
+/// The failures that count as the consequence of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Failures {
+    /// Rule violations and panics.
+    RulesOnly,
+    /// Also the failures of test-specific expectations.
+    All,
+}
+
 impl ReplayedRun {
-    /// Returns the consequence of each change. With `only_rules`, failures of test-specific
-    /// expectations are omitted.
-    pub(crate) fn consequences(&self, only_rules: bool) -> BTreeMap<usize, &str> {
-        let reports = self.effects.iter().filter_map(|(number, effect)| {
-            let report = if only_rules { &effect.rule } else { &effect.consequence };
-            Some((*number, report.as_deref()?))
-        });
-        reports.collect()
+    /// Returns the consequence of each change that has one.
+    pub(crate) fn consequences(&self, failures: Failures) -> BTreeMap<usize, &str> {
+        let mut reports = BTreeMap::new();
+        for (number, effect) in &self.effects {
+            let report = match failures {
+                Failures::RulesOnly => &effect.rule,
+                Failures::All => &effect.consequence,
+            };
+            if let Some(report) = report {
+                reports.insert(*number, report.as_str());
+            }
+        }
+        reports
     }
 
+    /// Whether the test still passes with this change.
     pub(crate) fn passes(&self, change: usize) -> bool {
         self.effects
             .get(&change)
@@ -94,14 +109,14 @@ pub(crate) fn without_details(report: &str) -> String {
 
 /// Describes the result of a run in one sentence. Returns `None` if the result says little about
 /// the code.
-pub(crate) fn consequence(line: &RunLine, only_rules: bool) -> Option<String> {
+pub(crate) fn consequence(line: &RunLine, failures: Failures) -> Option<String> {
     if line.verdict == RunVerdict::Pass {
         return Some(PASS.to_owned());
     }
     let cause = line.cause.as_ref()?;
     match (cause.kind, cause.rule.as_deref().and_then(tracecheck::rule)) {
         (CauseKind::Rule, Some(rule)) => Some(format!("{} is broken: {}", rule.id, rule.sentence)),
-        (CauseKind::Expectation, _) if !only_rules => Some(cause.sentence.clone()),
+        (CauseKind::Expectation, _) if failures == Failures::All => Some(cause.sentence.clone()),
         (CauseKind::Panic, _) => Some("The code panics.".to_owned()),
         _ => None,
     }

@@ -90,18 +90,18 @@ pub fn change_location(change: &GeneratedMutant) -> String {
 /// Returns the positions of the changes that delete a statement which its line alone identifies: it
 /// is the first thing on that line, and no other statement starts there.
 pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
-    let is_deletion = |change: &GeneratedMutant| {
-        let text = sources.text(&change.path);
-        let range = &change.mutant.at;
-        let indent = text[..range.start].rsplit('\n').next().unwrap_or_default();
-        let first_line = text[range.start..].lines().next().unwrap_or_default();
-        let is_alone = !first_line.trim_end().trim_end_matches(';').contains(';');
-        change.mutant.kind == Kind::Removed
-            && indent.trim().is_empty()
-            && is_alone
-            && !first_line.trim().starts_with("else")
-    };
-    (0..changes.len()).filter(|index| is_deletion(&changes[*index])).collect()
+    (0..changes.len()).filter(|index| is_identifiable_deletion(&changes[*index], sources)).collect()
+}
+
+fn is_identifiable_deletion(change: &GeneratedMutant, sources: &Sources) -> bool {
+    let (before, after) = sources.text(&change.path).split_at(change.mutant.at.start);
+    let indent = before.rsplit('\n').next().unwrap_or_default();
+    let first_line = after.lines().next().unwrap_or_default().trim();
+    let is_alone = !first_line.trim_end_matches(';').contains(';');
+    change.mutant.kind == Kind::Removed
+        && indent.trim().is_empty()
+        && is_alone
+        && !first_line.starts_with("else")
 }
 
 /// Selects wrong lines for a question with this many choices: the first `candidates` that leave the
@@ -135,17 +135,13 @@ pub fn line_choices<'a>(
         .map(|change| (change, explanation.clone()))
         .chain([(correct, String::new())])
         .collect();
-    // The position of a choice must reveal nothing.
+    // Sort the choices by line, so that their order does not reveal the correct one.
     choices.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
     let index =
         choices.iter().position(|(_, explanation)| explanation.is_empty()).unwrap_or_default();
-    (
-        choices
-            .into_iter()
-            .map(|(change, explanation)| Choice { text: change_location(change), why: explanation })
-            .collect(),
-        index,
-    )
+    let choices =
+        choices.into_iter().map(|(change, why)| Choice { text: change_location(change), why });
+    (choices.collect(), index)
 }
 
 /// Describes a change to the code, as a phrase that can follow a colon.
@@ -163,26 +159,28 @@ pub fn format_diff(change: &GeneratedMutant, sources: &Sources) -> String {
 /// Returns the diff of a change with a few lines of context. Removed lines start with `-`, and
 /// added lines with `+`.
 pub fn diff_with_context(text: &str, change: &Mutant) -> String {
-    let new = change.apply(text);
+    let changed_text = change.apply(text);
     let old: Vec<&str> = text.lines().collect();
-    let new: Vec<&str> = new.lines().collect();
-    let common_length = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
-        pairs.take_while(|(left, right)| left == right).count()
-    };
-    let prefix_len = common_length(&mut old.iter().zip(&new));
-    let suffix_len =
-        common_length(&mut old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev()));
+    let new: Vec<&str> = changed_text.lines().collect();
+
+    // The changed lines are those between the common prefix and the common suffix.
+    let prefix_len = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
+    let from_end = old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev());
+    let suffix_len = from_end.take_while(|(left, right)| left == right).count();
     let old_end = old.len() - suffix_len;
     let new_end = new.len() - suffix_len;
+
     let mut out = String::new();
-    let mut push = |marker: char, lines: &[&str]| {
-        for line in lines {
-            out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end()));
-        }
-    };
-    push(' ', &old[prefix_len.saturating_sub(CONTEXT_LINES)..prefix_len]);
-    push('-', &old[prefix_len..old_end]);
-    push('+', &new[prefix_len..new_end]);
-    push(' ', &old[old_end..(old_end + CONTEXT_LINES).min(old.len())]);
+    push_lines(&mut out, ' ', &old[prefix_len.saturating_sub(CONTEXT_LINES)..prefix_len]);
+    push_lines(&mut out, '-', &old[prefix_len..old_end]);
+    push_lines(&mut out, '+', &new[prefix_len..new_end]);
+    push_lines(&mut out, ' ', &old[old_end..(old_end + CONTEXT_LINES).min(old.len())]);
     out
+}
+
+fn push_lines(out: &mut String, marker: char, lines: &[&str]) {
+    for line in lines {
+        out.push_str(format!("  {marker} {line}").trim_end());
+        out.push('\n');
+    }
 }

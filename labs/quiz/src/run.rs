@@ -65,6 +65,7 @@ impl Trace {
     /// change are visible by then, and the limit keeps a server that waits forever from blocking
     /// the quiz.
     pub(crate) fn time_limit(&self) -> String {
+        // Twice the length of the original run, plus 20 s.
         (self.line.virtual_ns * 2 / 1_000_000_000 + 20).to_string()
     }
 
@@ -88,11 +89,14 @@ impl Trace {
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
         let first_difference =
             self.lines().zip(other.lines()).position(|(line, other)| line != other);
-        let lines = self.lines().count();
+        let own_len = self.lines().count();
         let other_len = other.lines().count();
-        // One run may be a prefix of the other.
-        let index =
-            first_difference.or_else(|| (lines != other_len).then_some(lines.min(other_len)))?;
+        let index = match first_difference {
+            Some(index) => index,
+            // One run is a prefix of the other.
+            None if own_len != other_len => own_len.min(other_len),
+            None => return None,
+        };
         let records = other.lines().skip(index).take(MAX_STEP_RECORDS).map_while(parse_record);
         Some((index, records.collect()))
     }

@@ -8,7 +8,7 @@ use crate::maker::QuestionGenerator;
 use crate::played::ReplayedRun;
 use crate::question::{Moment, change_location, format_diff};
 use crate::run::Trace;
-use crate::what_next::format_table;
+use crate::what_next::{Rows, format_table};
 use anyhow::Context;
 use labs::error::CliError;
 use labs::step::Script;
@@ -45,6 +45,7 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
             "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
         )));
     }
+
     let question_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
     let mut maker = QuestionGenerator::new(program, part, arguments.seed())?;
@@ -52,6 +53,8 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
     if script.is_none() && !arguments.reveal {
         return ask(&mut maker, part, &question_file);
     }
+
+    // Load the question that was asked last. It must be about the current code.
     let advice = format!("start with `cargo labs quiz {part} --script`");
     let question: ScriptQuestion = std::fs::read(question_file)
         .ok()
@@ -68,6 +71,7 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
     }
 }
 
+/// Selects a change, shows it, and stores the question.
 fn ask(
     generator: &mut QuestionGenerator,
     part: &str,
@@ -114,6 +118,7 @@ fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
+/// Checks whether the student's script shows the effect of the change with this number.
 fn judge(
     generator: &QuestionGenerator,
     number: usize,
@@ -124,6 +129,7 @@ fn judge(
         .map_err(|error| {
             CliError::usage(format!("cannot open the script {}: {error}", script.display()))
         })?;
+
     let binary = &generator.code().suites[0].binary;
     let original = generator.play_script(binary, 0, &script)?;
     let other = generator.play_script(binary, number, &script)?;
@@ -131,14 +137,17 @@ fn judge(
         println!("Correct: the two versions behave differently.\n\n{description}");
         return Ok(ExitCode::SUCCESS);
     }
+
+    // Help the student by saying whether the script reaches the changed code.
     let change = generator.change(number);
     let covered = blocks_covered_by(binary, |probe| probe.play(&script, None).map(drop))?;
-    let template = if covered.contains(&change.block) {
-        "The script reaches {}, but the change makes no difference there."
+    let location = change_location(change);
+    let hint = if covered.contains(&change.block) {
+        format!("The script reaches {location}, but the change makes no difference there.")
     } else {
-        "The script never reaches {}."
+        format!("The script never reaches {location}.")
     };
-    println!("Both versions behave the same. {}", template.replace("{}", &change_location(change)));
+    println!("Both versions behave the same. {hint}");
     if let Some(cause) = original.line.cause {
         println!(
             "The script stops early: {} To see the run: cargo labs play {}",
@@ -155,21 +164,27 @@ fn describe_divergence(original: &Trace, other: &Trace) -> Option<String> {
     let records = original.records();
     let (before, original_rest) = records.split_at(index.min(records.len()));
     let fork = Fork::at(&records, index, &rest);
-    let describe_next = |rest: &[Record]| {
-        let step: Vec<&Record> = match fork {
-            Some(fork) => fork.step.remaining_records(rest).collect(),
-            None => rest.iter().take(1).collect(),
-        };
-        let state = step.iter().rev().find_map(|record| Some((record.at.node, record.state?)));
-        let state = state.map(|(node, state)| format!("  {node} {}.\n", describe_state(&state)));
-        format!("{}{}", format_table(step.into_iter(), false), state.unwrap_or_default())
-    };
     Some(format!(
         "{}\nThen your code does this:\n\n{}\nWith the change, it does this instead:\n\n{}",
-        format_table(before.iter(), true),
-        describe_next(original_rest),
-        describe_next(&rest)
+        format_table(before.iter(), Rows::Last),
+        describe_next(fork, original_rest),
+        describe_next(fork, &rest)
     ))
+}
+
+/// Describes the rest of the fork's step, or without a fork the next record, and the resulting
+/// state.
+fn describe_next(fork: Option<Fork>, rest: &[Record]) -> String {
+    let step: Vec<&Record> = match fork {
+        Some(fork) => fork.step.remaining_records(rest).collect(),
+        None => rest.iter().take(1).collect(),
+    };
+    let mut text = format_table(step.iter().copied(), Rows::First);
+    let last_state = step.iter().rev().find_map(|record| Some((record.at.node, record.state?)));
+    if let Some((node, state)) = last_state {
+        text += &format!("  {node} {}.\n", describe_state(&state));
+    }
+    text
 }
 
 impl QuestionGenerator {

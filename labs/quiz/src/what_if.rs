@@ -2,11 +2,13 @@
 //! answer comes from running the changed code.
 
 use crate::maker::QuestionGenerator;
-use crate::played::{ReplayedRun, without_details};
+use crate::played::{Failures, ReplayedRun, without_details};
 use crate::question::{Choice, Question, change_location, describe_change, format_diff};
 use labs::error::CliError;
 use std::collections::BTreeMap;
 
+/// The minimum number of choices.
+const MIN_CHOICES: usize = 3;
 /// The maximum number of choices.
 const MAX_CHOICES: usize = 4;
 /// The number of runs in which only rule violations are considered. After that, failed test
@@ -20,29 +22,32 @@ impl QuestionGenerator {
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_if(&mut self) -> Result<Option<Question>, CliError> {
         self.find_in_runs(|maker, replayed, number| {
-            maker.consequence_question(replayed, number < RULE_RUNS)
+            let failures = if number < RULE_RUNS { Failures::RulesOnly } else { Failures::All };
+            maker.consequence_question(replayed, failures)
         })
     }
 
-    /// Creates a question about this run if different changes cause different failures. With
-    /// `only_rules`, considers only rule violations, not test-specific expectations.
+    /// Creates a question about this run if different changes cause different failures.
     fn consequence_question(
         &mut self,
         replayed: &ReplayedRun,
-        only_rules: bool,
+        failures: Failures,
     ) -> Result<Option<Question>, CliError> {
         let run = &replayed.run;
-        let consequences = replayed.consequences(only_rules);
-        // Reports that differ only in their numbers would be the same choice.
+        let consequences = replayed.consequences(failures);
+
+        // Find one change for each distinct report. Reports that differ only in their numbers
+        // would be the same choice.
         let examples: BTreeMap<String, usize> = consequences
             .iter()
             .map(|(number, report)| (without_details(report), *number))
             .collect();
-        if examples.len() < 3 {
+        if examples.len() < MIN_CHOICES {
             return Ok(None);
         }
-        // Most changes do not affect a given test, so "nothing" must not be the answer more often
-        // than the others.
+
+        // Draw the answer first, and then find a change that always causes it. Most changes do not
+        // affect a given test, so drawing a change would make "nothing" the usual answer.
         let target = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
         let matching = consequences.iter().filter(|(_, report)| without_details(report) == target);
         let mut selected = None;
@@ -53,6 +58,8 @@ impl QuestionGenerator {
             }
         }
         let Some(number) = selected else { return Ok(None) };
+
+        // Take the wrong answers from the other reports, and insert the correct one among them.
         let mut options: Vec<usize> = examples
             .iter()
             .filter(|(report, _)| **report != target)
@@ -62,13 +69,16 @@ impl QuestionGenerator {
         options.truncate(MAX_CHOICES - 1);
         let correct_index = self.rng.usize(..=options.len());
         options.insert(correct_index, number);
-        let make_choice = |option: &usize| {
-            let other = describe_change(self.change(*option), &self.program.sources);
-            let explanation = (*option != number)
-                .then(|| format!("is the result of a different change: {other}."));
-            Choice { text: consequences[option].to_owned(), why: explanation.unwrap_or_default() }
-        };
-        let choices = options.iter().map(make_choice).collect();
+        let mut choices = Vec::new();
+        for option in options {
+            let mut why = String::new();
+            if option != number {
+                let other = describe_change(self.change(option), &self.program.sources);
+                why = format!("is the result of a different change: {other}.");
+            }
+            choices.push(Choice { text: consequences[&option].to_owned(), why });
+        }
+
         let change = self.change(number).clone();
         self.used_functions.push(change.function.clone());
         self.used_changes.insert(number);
@@ -83,7 +93,6 @@ impl QuestionGenerator {
             ),
             choices,
             right: correct_index,
-
             is_about_own_code: true,
             lines: vec![change_location(&change)],
             source: run.test.source.clone(),

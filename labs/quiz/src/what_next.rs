@@ -10,6 +10,8 @@ use labs::error::CliError;
 use tracecheck::schema::{Event, Node, Record};
 use tracecheck::{ColumnOptions, columns, phrase};
 
+/// The minimum number of wrong answers.
+const MIN_WRONG_ANSWERS: usize = 2;
 /// The maximum number of wrong answers.
 const MAX_WRONG_ANSWERS: usize = 3;
 /// The number of runs to search for a question on which correct programs differ, before falling
@@ -50,13 +52,14 @@ impl QuestionGenerator {
         })
     }
 
+    /// Creates a question about the first suitable fork in this run.
     fn next_step_question(
         &mut self,
         replayed: &ReplayedRun,
         is_about_own_code: bool,
     ) -> Result<Option<Question>, CliError> {
         for (fork, outcomes) in self.unused_forks(replayed) {
-            if outcomes.len() < 2 {
+            if outcomes.len() < MIN_WRONG_ANSWERS {
                 continue;
             }
             let distractors = self.wrong_answers(replayed, outcomes, is_about_own_code)?;
@@ -69,6 +72,8 @@ impl QuestionGenerator {
             else {
                 continue;
             };
+
+            // Accept the question if it is new, and a second replay confirms its answers.
             let topic =
                 normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
             if !self.used_topics.contains(&topic) && self.is_repeatable(replayed, &numbers)? {
@@ -90,14 +95,8 @@ impl QuestionGenerator {
     ) -> Result<Vec<Answer>, CliError> {
         let mut distractors = Vec::new();
         for (outcome, changes) in outcomes {
-            let mut accepted_change = None;
-            let passing_changes = changes.iter().filter(|number| replayed.passes(**number));
-            for number in passing_changes.take(if is_about_own_code { MAX_CHECKED } else { 0 }) {
-                if self.is_accepted(&replayed.run.binary, *number)? {
-                    accepted_change = Some(*number);
-                    break;
-                }
-            }
+            let accepted_change =
+                if is_about_own_code { self.find_accepted(replayed, changes)? } else { None };
             distractors.push(Answer {
                 outcome: outcome.clone(),
                 changes: changes.clone(),
@@ -107,6 +106,20 @@ impl QuestionGenerator {
         self.rng.shuffle(&mut distractors);
         distractors.sort_by_key(|answer| answer.accepted_change.is_none());
         Ok(distractors)
+    }
+
+    /// Returns one of these changes that passes all tests. Only a few are checked.
+    fn find_accepted(
+        &mut self,
+        replayed: &ReplayedRun,
+        changes: &[usize],
+    ) -> Result<Option<usize>, CliError> {
+        for number in changes.iter().filter(|number| replayed.passes(**number)).take(MAX_CHECKED) {
+            if self.is_accepted(&replayed.run.binary, *number)? {
+                return Ok(Some(*number));
+            }
+        }
+        Ok(None)
     }
 
     /// Creates the question, and returns it with the changes that lead to its wrong answers.
@@ -122,37 +135,32 @@ impl QuestionGenerator {
             changes: Vec::new(),
             accepted_change: None,
         };
+
+        // Add wrong answers while there is room. Skip any with which two choices would read the
+        // same, because both would be correct.
         let mut answers = vec![actual];
         for answer in distractors {
             answers.push(answer);
-            // If two answers read the same, both would be correct.
             if answers.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&choice_texts(&answers)) {
                 answers.pop();
             }
         }
-        if answers.len() < 3 {
+        if answers.len() < MIN_WRONG_ANSWERS + 1 {
             return None;
         }
         self.rng.shuffle(&mut answers);
+
         let choices = choice_texts(&answers)
             .into_iter()
             .zip(&answers)
             .map(|(text, answer)| self.choice(text, answer))
             .collect();
         let numbers: Vec<usize> = answers.iter().filter_map(Answer::change).collect();
-        let mut changes: Vec<_> = answers
-            .iter()
-            .flat_map(|answer| &answer.changes)
-            .map(|number| self.change(*number))
-            .collect();
-        changes.sort_by_key(|change| (&change.path, change.mutant.line));
-        let mut lines: Vec<String> = changes.into_iter().map(change_location).collect();
-        lines.dedup();
         let (before, rest) = records.split_at(fork.position);
         let question = Question {
             test: run.test.name.clone(),
             seed: run.seed,
-            before: format_table(before.iter(), true),
+            before: format_table(before.iter(), Rows::Last),
             text: format!(
                 "{} What does {} do? Each choice lists everything that it does, except for what \
                  all choices share.",
@@ -161,26 +169,34 @@ impl QuestionGenerator {
             ),
             choices,
             right: answers.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
-            after: format_table(fork.step.remaining_records(rest), false),
+            after: format_table(fork.step.remaining_records(rest), Rows::First),
             is_about_own_code: answers.iter().any(|answer| answer.accepted_change.is_some()),
-            lines,
+            lines: self.changed_lines(&answers),
             source: run.test.source.clone(),
             moment: run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns)),
         };
         Some((question, numbers))
     }
 
+    /// Returns the locations of all changes that lead to these answers, in source order.
+    fn changed_lines(&self, answers: &[Answer]) -> Vec<String> {
+        let numbers = answers.iter().flat_map(|answer| &answer.changes);
+        let mut changes: Vec<_> = numbers.map(|number| self.change(*number)).collect();
+        changes.sort_by_key(|change| (&change.path, change.mutant.line));
+        let mut lines: Vec<String> = changes.into_iter().map(change_location).collect();
+        lines.dedup();
+        lines
+    }
+
+    /// Returns the choice for an answer. A wrong one names the change that leads to it.
     fn choice(&self, text: String, answer: &Answer) -> Choice {
-        let explanation = answer.change().map(|number| {
-            let change = describe_change(self.change(number), &self.program.sources);
-            let tests = if answer.accepted_change.is_some() {
-                " All tests pass with this change, too."
-            } else {
-                ""
-            };
-            format!("is what your code would do with this change: {change}.{tests}")
-        });
-        Choice { text, why: explanation.unwrap_or_default() }
+        let Some(number) = answer.change() else { return Choice { text, why: String::new() } };
+        let change = describe_change(self.change(number), &self.program.sources);
+        let mut why = format!("is what your code would do with this change: {change}.");
+        if answer.accepted_change.is_some() {
+            why += " All tests pass with this change, too.";
+        }
+        Choice { text, why }
     }
 }
 
@@ -188,15 +204,23 @@ impl QuestionGenerator {
 /// if the trace does not record that event.
 pub fn describe_situation(fork: Fork, before: &[Record], rest: &[Record]) -> Option<String> {
     let node = fork.step.node;
-    let is_earlier =
-        |record: &&Record| record.at.node == node && Step::from_record(record) != fork.step;
-    // Each record of a step, even the first, carries the state after that step.
-    let state = before.iter().rev().filter(is_earlier).find_map(|record| record.state)?;
-    let mut step =
-        before.iter().chain(rest.first()).filter(|record| Step::from_record(record) == fork.step);
-    let trigger = phrase(step.next().filter(|record| is_trigger(&record.event))?);
-    // The timers that the server sets would give away part of the answer.
-    let trigger = trigger.split(", arms ").next()?;
+
+    // Take the state from an earlier step, because each record of a step, even the first, carries
+    // the state after that step.
+    let state = before
+        .iter()
+        .rev()
+        .filter(|record| record.at.node == node && Step::from_record(record) != fork.step)
+        .find_map(|record| record.state)?;
+
+    let first_record =
+        before.iter().chain(rest.first()).find(|record| Step::from_record(record) == fork.step)?;
+    if !is_trigger(&first_record.event) {
+        return None;
+    }
+    // Leave out the timers that the server sets, which would give away part of the answer.
+    let description = phrase(first_record);
+    let trigger = description.split(", arms ").next()?;
     Some(format!("{node} {}. Now: {trigger}.", describe_state(&state)))
 }
 
@@ -223,43 +247,49 @@ fn choice_texts(answers: &[Answer]) -> Vec<String> {
 /// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the
 /// ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
-    let is_similar = |left: &String, right: &String| {
-        let prefix_of = |text: &String| text.trim_end_matches("; …").to_owned();
-        let is_truncated = left.ends_with('…') || right.ends_with('…');
-        let left_prefix = prefix_of(left);
-        let right_prefix = prefix_of(right);
-        left == right
-            || is_truncated
-                && (left_prefix.starts_with(&right_prefix)
-                    || right_prefix.starts_with(&left_prefix))
-    };
-    let mut pairs = texts
-        .iter()
-        .enumerate()
-        .flat_map(|(number, left)| texts[number + 1..].iter().map(move |right| (left, right)));
-    !pairs.any(|(left, right)| is_similar(left, right))
+    for (index, text) in texts.iter().enumerate() {
+        if texts[index + 1..].iter().any(|other| may_be_equal(text, other)) {
+            return false;
+        }
+    }
+    true
+}
+
+fn may_be_equal(left: &str, right: &str) -> bool {
+    if !left.ends_with('…') && !right.ends_with('…') {
+        return left == right;
+    }
+    let left = left.trim_end_matches("; …");
+    let right = right.trim_end_matches("; …");
+    left.starts_with(right) || right.starts_with(left)
+}
+
+/// Which records a table shows if there are too many.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rows {
+    First,
+    Last,
 }
 
 /// Formats the first or last few of these records as a table with one column per node, up to a
 /// maximum number of nodes.
-pub(crate) fn format_table<'a>(
-    records: impl Iterator<Item = &'a Record>,
-    from_end: bool,
-) -> String {
+pub(crate) fn format_table<'a>(records: impl Iterator<Item = &'a Record>, shown: Rows) -> String {
     let mut rows: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
-    if from_end {
+    if shown == Rows::Last {
         rows.reverse();
     }
+
+    // Give the columns to the nodes that occur first, and drop the records of all others.
     let mut nodes: Vec<Node> = Vec::new();
-    rows.retain(|record| {
-        let node = record.at.node;
-        if !nodes.contains(&node) && nodes.len() < MAX_COLUMNS {
-            nodes.push(node);
+    for record in &rows {
+        if !nodes.contains(&record.at.node) && nodes.len() < MAX_COLUMNS {
+            nodes.push(record.at.node);
         }
-        nodes.contains(&node)
-    });
+    }
+    rows.retain(|record| nodes.contains(&record.at.node));
+
     rows.truncate(MAX_ROWS);
-    if from_end {
+    if shown == Rows::Last {
         rows.reverse();
     }
     if rows.is_empty() {

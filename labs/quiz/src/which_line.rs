@@ -2,7 +2,7 @@
 //! look it up.
 
 use crate::maker::QuestionGenerator;
-use crate::played::{ReplayedRun, Run, is_pass, without_details};
+use crate::played::{Failures, ReplayedRun, Run, is_pass, without_details};
 use crate::question::{Question, change_location, deletions, line_choices, lines_around};
 use labs::error::CliError;
 
@@ -22,33 +22,36 @@ impl QuestionGenerator {
     /// Whether the test gives this report, or none, with any of these changes and any seed.
     fn may_report(&self, run: &Run, changes: &[usize], report: &str) -> Result<bool, CliError> {
         for number in changes {
-            if self
-                .reports(run, *number)?
-                .iter()
-                .any(|actual| actual.as_ref().is_none_or(|actual| actual == report))
-            {
+            let reports = self.reports(run, *number)?;
+            if reports.iter().any(|actual| actual.as_ref().is_none_or(|actual| actual == report)) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
+    /// Creates a question about this run, in which the correct line is the choice at `position`.
     fn line_question(
         &mut self,
         replayed: &ReplayedRun,
         position: usize,
     ) -> Result<Option<Question>, CliError> {
         let run = &replayed.run;
-        let mut reports = replayed.consequences(false);
+
+        // Consider only the changes that delete a statement.
+        let mut reports = replayed.consequences(Failures::All);
         let deletions = deletions(&self.program.changes, &self.program.sources);
         reports.retain(|number, _| deletions.contains(&(number - 1)));
         let failing_changes =
             reports.iter().filter(|(_, report)| !is_pass(report)).map(|(number, _)| *number);
+
         for correct in self.unused_changes(failing_changes) {
             let report = without_details(reports[&correct]);
+
+            // The wrong lines are deletions with other reports. Prefer those in the same file and
+            // function, because a line far from the others could be guessed from its number.
             let mut others: Vec<usize> = reports.keys().copied().collect();
             others.retain(|number| without_details(reports[number]) != report);
-            // A line that is far from the others could be guessed from its number.
             self.rng.shuffle(&mut others);
             let change = self.change(correct).clone();
             others.sort_by_key(|other| {
@@ -60,11 +63,14 @@ impl QuestionGenerator {
             let selected =
                 lines_around(correct, position, CHOICES, &others, |number| self.change(*number));
             let Some(distractors) = selected else { continue };
+
+            // Check with more seeds that exactly one choice is correct.
             if !self.always_reports(run, correct, &report)?
                 || self.may_report(run, &distractors, &report)?
             {
                 continue;
             }
+
             self.used_changes.insert(correct);
             self.used_functions.push(change.function.clone());
             let distractors = distractors.iter().map(|number| self.change(*number));

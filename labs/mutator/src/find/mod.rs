@@ -74,6 +74,15 @@ fn without_spaces(text: &str) -> String {
     text.split_whitespace().collect()
 }
 
+/// A variable in scope.
+#[derive(Clone)]
+struct Variable {
+    name: String,
+    /// Its type annotation, if any.
+    ty: Option<String>,
+}
+
+/// Finds the changes to one function.
 struct Finder<'a> {
     text: &'a str,
     names: &'a Names,
@@ -83,8 +92,8 @@ struct Finder<'a> {
     bytes: Range<usize>,
     /// Its return type, as written.
     output: String,
-    /// The variables in scope, each with its type annotation, if any.
-    variables: Vec<(String, Option<String>)>,
+    /// The variables in scope, the innermost last.
+    variables: Vec<Variable>,
     /// The positions of statements whose value is not used.
     statements: BTreeSet<usize>,
     /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the
@@ -128,7 +137,9 @@ impl Finder<'_> {
     /// Adds the variables that a pattern binds.
     fn declare(&mut self, pattern: &Pat, ty: Option<String>) {
         match pattern {
-            Pat::Ident(binding) => self.variables.push((binding.ident.to_string(), ty)),
+            Pat::Ident(binding) => {
+                self.variables.push(Variable { name: binding.ident.to_string(), ty })
+            }
             Pat::Type(typed) => {
                 let ty = self.source(&typed.ty).to_owned();
                 self.declare(&typed.pat, Some(ty));
@@ -164,6 +175,7 @@ impl Finder<'_> {
 
     // ---- Statements -----------------------------------------------------------------------------
 
+    /// Removes a statement, swaps it with the next one, and returns before it.
     fn mutate_statement(&mut self, block: &Block, index: usize) {
         let statement = &block.stmts[index];
         if is_assertion(statement) {
@@ -175,52 +187,51 @@ impl Finder<'_> {
         if matches!(statement, Stmt::Expr(..) | Stmt::Macro(_)) {
             self.replace(Kind::Removed, statement, "");
         }
-        if let Some(next) = block.stmts.get(index + 1)
-            && !matches!(statement, Stmt::Item(_))
-            && !matches!(next, Stmt::Item(_) | Stmt::Expr(_, None))
-            && !is_assertion(next)
-            && !self.are_independent(statement, next)
-        {
-            let first = statement.span().byte_range();
-            let second = next.span().byte_range();
-            let separator = &self.text[first.end..second.start];
-            let swapped_text =
-                [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
-            self.add(Kind::Swapped, first.start..second.end, swapped_text);
+        if let Some(next) = block.stmts.get(index + 1) {
+            self.swap_statements(statement, next);
         }
+        self.return_before(statement, index + 1 == block.stmts.len());
+    }
+
+    fn swap_statements(&mut self, statement: &Stmt, next: &Stmt) {
+        if matches!(statement, Stmt::Item(_))
+            || matches!(next, Stmt::Item(_) | Stmt::Expr(_, None))
+            || is_assertion(next)
+            || self.are_independent(statement, next)
+        {
+            return;
+        }
+        let first = statement.span().byte_range();
+        let second = next.span().byte_range();
+        let separator = &self.text[first.end..second.start];
+        let swapped_text =
+            [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
+        self.add(Kind::Swapped, first.start..second.end, swapped_text);
+    }
+
+    /// Inserts each possible `return` before a statement. `is_last` says whether it ends its block.
+    fn return_before(&mut self, statement: &Stmt, is_last: bool) {
         let is_jump = matches!(
             statement,
             Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _)
         );
-        let is_last = index + 1 == block.stmts.len();
-        if self.closure_depth == 0 && !is_jump && !(is_last && self.output.is_empty()) {
-            let output = self.output.as_str();
-            let values: &[&str] = match output {
-                "" => &["return;"],
-                "bool" => &["return true;", "return false;"],
-                _ if output.starts_with("Option<") => &["return None;"],
-                _ if output.starts_with("Result<()") => &["return Ok(());"],
-                _ if output.starts_with("Result<bool") => {
-                    &["return Ok(false);", "return Ok(true);"]
-                }
-                _ if output.starts_with("Result<") => &["return Ok(Default::default());"],
-                _ if output.starts_with("Vec<") => &["return Vec::new();"],
-                _ => &[],
-            };
-            let offset = statement.span().byte_range().start;
+        if self.closure_depth > 0 || is_jump || (is_last && self.output.is_empty()) {
+            return;
+        }
+
+        // If the statement starts its line, keep it on a line of its own.
+        let offset = statement.span().byte_range().start;
+        let gap = match self.text[..offset].rsplit_once('\n') {
+            Some((_, indent)) if indent.trim().is_empty() => format!("\n{indent}"),
+            _ => " ".to_owned(),
+        };
+
+        for early_return in early_returns(&self.output) {
             // At the end of the function, returning the same value early would change nothing.
-            let statement_text = self.source(statement).to_owned();
-            let is_end = |value: &str| is_last && value == format!("return {statement_text};");
-            for value in values.iter().filter(|value| !is_end(value)) {
-                let line = self.text[..offset].rfind('\n').map_or(0, |newline| newline + 1);
-                let indent = &self.text[line..offset];
-                let gap = if indent.trim().is_empty() && line > 0 {
-                    format!("\n{indent}")
-                } else {
-                    " ".to_owned()
-                };
-                self.add(Kind::Return, offset..offset, format!("{value}{gap}"));
+            if is_last && *early_return == format!("return {};", self.source(statement)) {
+                continue;
             }
+            self.add(Kind::Return, offset..offset, format!("{early_return}{gap}"));
         }
     }
 
@@ -299,16 +310,17 @@ impl Finder<'_> {
         }
     }
 
-    /// Replaces a variable with others of the same type.
+    /// Replaces a variable with others of the same type. `before` is put in front of the new name.
     fn mutate_variable(&mut self, name: &str, range: Range<usize>, before: &str) {
-        let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name) else {
+        let Some(variable) = self.variables.iter().rfind(|variable| variable.name == name) else {
             return;
         };
-        let variable_type = self.variables[index].1.clone();
+
+        // If either type is unknown, try only the few variables that were declared last.
         let mut untyped_count = 0;
         let mut others = Vec::new();
-        for (other, other_type) in self.variables.iter().rev() {
-            let is_compatible = match (&variable_type, other_type) {
+        for Variable { name: other, ty: other_type } in self.variables.iter().rev() {
+            let is_compatible = match (&variable.ty, other_type) {
                 (Some(left), Some(right)) => {
                     left.trim_start_matches('&') == right.trim_start_matches('&')
                 }
@@ -330,6 +342,20 @@ impl Finder<'_> {
         for argument in arguments {
             self.mutate_value(argument);
         }
+    }
+}
+
+/// Returns the `return` statements to try in a function with this return type.
+fn early_returns(output: &str) -> &'static [&'static str] {
+    match output {
+        "" => &["return;"],
+        "bool" => &["return true;", "return false;"],
+        _ if output.starts_with("Option<") => &["return None;"],
+        _ if output.starts_with("Result<()") => &["return Ok(());"],
+        _ if output.starts_with("Result<bool") => &["return Ok(false);", "return Ok(true);"],
+        _ if output.starts_with("Result<") => &["return Ok(Default::default());"],
+        _ if output.starts_with("Vec<") => &["return Vec::new();"],
+        _ => &[],
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'s
     let Expr::Binary(binary) = expression else { return None };
     // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no
     // effect.
-    let is_zero = matches!(&*binary.right, Expr::Lit(literal) if matches!(&literal.lit, Lit::Int(number) if number.base10_digits() == "0"));
+    let is_zero = is_literal_zero(&binary.right);
     Some(match binary.op {
         BinOp::Eq(_) if is_zero => &["!="],
         BinOp::Ne(_) | BinOp::Gt(_) if is_zero => &["=="],
@@ -83,6 +83,11 @@ pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'s
         BinOp::Ne(_) => &["==", "<", ">"],
         _ => return None,
     })
+}
+
+fn is_literal_zero(expression: &Expr) -> bool {
+    let Expr::Lit(literal) = expression else { return false };
+    matches!(&literal.lit, Lit::Int(number) if number.base10_digits() == "0")
 }
 
 /// Returns the replacements for an arithmetic operator.

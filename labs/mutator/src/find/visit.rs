@@ -36,6 +36,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             finder.visit_block(&node.then_branch);
         });
         if let Some((_, else_branch)) = &node.else_branch {
+            // Remove a final `else` block.
             let from = node.then_branch.span().byte_range().end;
             if matches!(**else_branch, Expr::Block(_)) {
                 self.add(Kind::Removed, from..else_branch.span().byte_range().end, "");
@@ -66,15 +67,17 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_match(&mut self, node: &'ast syn::ExprMatch) {
         self.visit_expr(&node.expr);
         for (number, arm) in node.arms.iter().enumerate() {
-            let neighbors = [number.checked_sub(1), Some(number + 1)];
-            for neighbor in neighbors.into_iter().flatten().filter_map(|index| node.arms.get(index))
-            {
+            // Replace the body with that of the previous arm, and with that of the next.
+            let previous = node.arms[..number].last();
+            for neighbor in previous.into_iter().chain(node.arms.get(number + 1)) {
                 let replacement = self.source(&neighbor.body).to_owned();
                 self.replace(Kind::Arm, &arm.body, replacement);
             }
+
             self.scope(|finder| {
                 finder.declare(&arm.pat, None);
                 if let Pat::Guard(guarded) = &arm.pat {
+                    // Remove the guard, and change its condition.
                     let from = guarded.pat.span().byte_range().end;
                     finder.add(Kind::Condition, from..guarded.guard.span().byte_range().end, "");
                     finder.mutate_condition(&guarded.guard);
@@ -109,6 +112,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         let right = self.source(&node.right).to_owned();
         match node.op {
             BinOp::And(_) | BinOp::Or(_) => {
+                // Keep only one side, swap the operator, and negate each side.
                 self.replace(Kind::Condition, node, left);
                 self.replace(Kind::Condition, node, right);
                 let replacement = if matches!(node.op, BinOp::And(_)) { "||" } else { "&&" };
@@ -121,6 +125,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 }
             }
             _ => {
+                // Replace the operator, and drop the right side of a sum or difference.
                 let as_expression = Expr::Binary(node.clone());
                 for replacement in comparison_replacements(&as_expression).unwrap_or_default() {
                     self.replace(Kind::Comparison, &node.op, *replacement);
@@ -197,14 +202,15 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             let replacement = if pair[0] == name { pair[1] } else { pair[0] };
             self.replace(Kind::Operator, &node.method, replacement);
         }
-        // If the call is a whole statement, removing only the call would leave a statement with no
-        // effect. Removing the whole statement is a separate change.
+
+        // Replace the call with its receiver, or its only argument. Skip a call that is a whole
+        // statement: what remains would have no effect, and removing it is a separate change.
         let is_statement = self.statements.contains(&node.span().byte_range().start);
         if !NEVER_REMOVED.contains(&name.as_str()) && !is_statement {
             let receiver = self.source(&node.receiver).to_owned();
             self.replace(Kind::Call, node, receiver);
-            if let Some(argument) = node.args.first().filter(|_| node.args.len() == 1) {
-                let argument = self.source(argument).to_owned();
+            if node.args.len() == 1 {
+                let argument = self.source(&node.args[0]).to_owned();
                 self.replace(Kind::Call, node, argument);
             }
         }
@@ -217,6 +223,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             self.mutate_value(&node.expr);
             self.visit_expr(&node.expr);
         } else if let syn::Member::Named(name) = &node.member {
+            // Expand the shorthand `name` to `name: …`, with a changed value.
             let name = name.to_string();
             let range = node.span().byte_range();
             for suffix in ["+ 1", "- 1"] {
@@ -244,6 +251,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             self.mutate_variable(&name, range, "");
             return;
         }
+
+        // Replace the variant in a path such as `Role::Leader` with similar ones.
         let mut segments = node.path.segments.iter().rev();
         if let (Some(variant), Some(enum_name)) = (segments.next(), segments.next()) {
             let names = self.names;

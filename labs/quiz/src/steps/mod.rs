@@ -3,6 +3,7 @@
 //! A core is a pure state machine, so its state and its input determine what it does. A question
 //! shows both in full, and asks for [facts] about the outcome. Wrong values come from other
 //! versions of the code.
+//! Versions are numbered from 1, and number 0 is the unchanged code.
 //!
 //! Decision: the choices are all four combinations of two values for each of two facts. Rejected:
 //! one choice for each version, because the correct choice is then the one that has the most in
@@ -23,7 +24,7 @@ use fastrand::Rng;
 use labs::error::CliError;
 use labs::targets::Workspace;
 use mutants::regions;
-use mutants::sources::Sources;
+use mutants::sources::{GeneratedMutant, Sources};
 use program::StepProgram;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -34,6 +35,9 @@ use table::Table;
 const MAX_FAILED_REPLAYS: usize = 3;
 /// The number of lines to choose from.
 const LINE_CHOICES: usize = 5;
+
+/// The number of the version without any change.
+const UNCHANGED: usize = 0;
 
 /// A kind of question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +59,38 @@ const KINDS: [Kind; 5] = [Kind::OwnCode, Kind::Line, Kind::WhatIf, Kind::Raft, K
 /// A wrong value for a fact, and a version that produces it.
 #[derive(Clone, Debug)]
 struct Alternative {
+    /// The fact's label.
     label: String,
     value: String,
     version: usize,
+}
+
+/// Random decisions about the form of a question. They stay the same until a question is found, so
+/// that the correct answer does not have the form that is easiest to find.
+#[derive(Clone, Copy)]
+struct Shape {
+    /// For [`Kind::Line`]: the position of the correct choice.
+    line_position: usize,
+    /// For [`Kind::WhatIf`]: whether the deletion changes each of the two facts.
+    is_fact_changed: [bool; 2],
+}
+
+impl Shape {
+    fn draw(rng: &mut Rng) -> Shape {
+        // 4 and `LINE_CHOICES` have no common factor, so the remainders are independent.
+        let number = rng.usize(..4 * LINE_CHOICES);
+        Shape {
+            line_position: number % LINE_CHOICES,
+            is_fact_changed: [number & 1 != 0, number & 2 != 0],
+        }
+    }
+}
+
+/// Half of a choice: a value for one fact.
+struct Claim<'a> {
+    text: String,
+    /// Where the value comes from, if it is wrong.
+    error: Option<&'a Alternative>,
 }
 
 /// A question that has not been replayed yet.
@@ -110,15 +143,14 @@ impl StepQuiz {
         replay: Replay,
         seed: u64,
     ) -> StepQuiz {
-        let (use_count, used_steps) = Default::default();
         StepQuiz {
             sources,
             versions,
             table,
             replay,
             rng: Rng::with_seed(seed),
-            use_counts: use_count,
-            used_steps,
+            use_counts: BTreeMap::new(),
+            used_steps: BTreeSet::new(),
         }
     }
 
@@ -129,11 +161,11 @@ impl StepQuiz {
     /// it runs.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
         let mut failed_replays = 0;
-        // The kinds take turns. If one has no question left, the next one is tried.
+        // The kinds rotate. If one has no question left, the next one is tried.
         let kinds =
             KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
         for kind in kinds {
-            let shape = self.rng.usize(..4 * LINE_CHOICES);
+            let shape = Shape::draw(&mut self.rng);
             for (step, version) in self.candidates(*kind) {
                 let Some(Draft { question, versions, label }) =
                     self.draft(*kind, step, version, shape)
@@ -171,97 +203,127 @@ impl StepQuiz {
     /// and kinds of input that have not been asked about, and among those, places where the code
     /// differs from the reference solution.
     fn candidates(&mut self, kind: Kind) -> Vec<(usize, usize)> {
-        let steps = (0..self.table.steps.len()).filter(|step| !self.used_steps.contains(step));
-        let pairs =
-            steps.flat_map(|step| (1..=self.versions.len()).map(move |version| (step, version)));
-        let mut pairs: Vec<_> =
-            pairs.filter(|(step, version)| self.table.differs(*step, *version)).collect();
-        let unusual_pairs: BTreeSet<(usize, &str)> = pairs
-            .iter()
-            .map(|(step, version)| (*step, &self.versions[version - 1]))
-            .filter(|(_, version)| version.origin == Origin::Reference)
-            .map(|(step, version)| (step, version.change.function.as_str()))
-            .collect();
+        let mut pairs = Vec::new();
+        for step in (0..self.table.steps.len()).filter(|step| !self.used_steps.contains(step)) {
+            pairs.extend(self.differing_versions(step).into_iter().map(|version| (step, version)));
+        }
+
+        // Note in which steps a function behaves differently from the reference solution's.
+        let mut unusual_functions: BTreeSet<(usize, &str)> = BTreeSet::new();
+        for &(step, number) in &pairs {
+            let Version { change, origin } = &self.versions[number - 1];
+            if *origin == Origin::Reference {
+                unusual_functions.insert((step, &change.function));
+            }
+        }
+
+        // Keep the versions that suit this kind of question.
         pairs.retain(|(_, version)| match self.versions[version - 1].origin {
             Origin::Deletion => true,
             Origin::Edit => matches!(kind, Kind::OwnCode | Kind::Raft),
             Origin::Reference => kind == Kind::OwnCode,
         });
         self.rng.shuffle(&mut pairs);
-        let input_use_counts: Vec<usize> =
-            self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
-        // Without random ranks, most questions would be about the functions that run most often.
+
+        // Give each function a random rank, which breaks ties. Otherwise most questions would be
+        // about the functions that run most often.
         let mut rng = self.rng.fork();
         let mut ranks = BTreeMap::new();
+        for (_, number) in &pairs {
+            ranks.entry(&self.versions[number - 1].change.function).or_insert_with(|| rng.u32(..));
+        }
+
+        let input_use_counts: Vec<usize> =
+            self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
         pairs.sort_by_cached_key(|(step, number)| {
             let Version { change, origin } = &self.versions[number - 1];
-            let is_usual = !unusual_pairs.contains(&(*step, change.function.as_str()));
-            let rank = *ranks.entry(&change.function).or_insert_with(|| rng.u32(..));
             let use_count = self.times_used(&change.function) + input_use_counts[*step];
-            (use_count, is_usual, *origin != Origin::Reference, rank)
+            let is_usual = !unusual_functions.contains(&(*step, change.function.as_str()));
+            (use_count, is_usual, *origin != Origin::Reference, ranks[&change.function])
         });
         pairs
+    }
+
+    /// Returns the versions that change the outcome of a step.
+    fn differing_versions(&self, step: usize) -> Vec<usize> {
+        (1..=self.versions.len()).filter(|version| self.table.differs(step, *version)).collect()
+    }
+
+    /// Returns the version with this number, or `None` for the unchanged code.
+    fn version(&self, number: usize) -> Option<&Version> {
+        number.checked_sub(1).map(|index| &self.versions[index])
     }
 
     fn times_used(&self, topic: &str) -> usize {
         self.use_counts.get(topic).copied().unwrap_or(0)
     }
 
-    /// Creates a question about a fact that `version` changes. `shape` is a random number that must
-    /// stay the same until a question is found, so that the correct answer does not have the shape
-    /// that is easiest to find.
-    fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: usize) -> Option<Draft> {
-        let facts = self.table.facts(step, 0)?.clone();
+    /// Creates a question about a fact that `version` changes.
+    fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: Shape) -> Option<Draft> {
+        let facts = self.table.facts(step, UNCHANGED)?.clone();
         let is_reference = self.versions[version - 1].origin == Origin::Reference;
         let is_suitable = |alternative: &Alternative| match kind {
             Kind::OwnCode => is_reference || facts[&alternative.label].depends_on_design,
             Kind::Raft => !facts[&alternative.label].depends_on_design,
             Kind::Line | Kind::WhatIf => true,
         };
+
+        // Find the facts that this version changes. A question about lines needs only one.
         let mut differences = self.alternatives(step, &facts, [version]);
         differences.retain(is_suitable);
-        let first = differences.first()?.clone();
+        let best_difference = differences.first()?.clone();
         if kind == Kind::Line {
-            return self.line_question(step, &facts, first, shape % LINE_CHOICES);
+            return self.line_question(step, &facts, best_difference, shape.line_position);
         }
-        let is_usable = |version: &usize| {
-            kind != Kind::WhatIf || self.versions[version - 1].origin == Origin::Deletion
-        };
-        let others = (1..=self.versions.len())
-            .filter(|version| self.table.differs(step, *version) && is_usable(version));
-        let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
+
+        // The other questions need two facts, so collect the wrong values from all versions.
+        let mut versions = self.differing_versions(step);
+        if kind == Kind::WhatIf {
+            versions.retain(|version| self.versions[version - 1].origin == Origin::Deletion);
+        }
+        let mut alternatives = self.alternatives(step, &facts, versions);
         alternatives.retain(is_suitable);
-        let find_pair = |left_candidates: &[Alternative], right_candidates: &[Alternative]| {
-            let are_independent = |left: &Alternative, right: &Alternative| {
-                facts[&left.label].group != facts[&right.label].group
-                    && without_numbers(&left.label) != without_numbers(&right.label)
-            };
-            left_candidates.iter().find_map(|left| {
-                Some([
-                    left.clone(),
-                    right_candidates.iter().find(|right| are_independent(left, right))?.clone(),
-                ])
-            })
-        };
-        if kind != Kind::WhatIf {
-            let question_pair = find_pair(&differences, &differences)
-                .filter(|_| is_reference)
-                .or_else(|| find_pair(&differences, &alternatives))?;
-            return Some(self.outcome_question(step, 0, &facts, question_pair, kind != Kind::Raft));
+        if kind == Kind::WhatIf {
+            return self.what_if_question(step, version, differences, alternatives, shape);
         }
+
+        // For the reference solution's version, try to take both facts from its differences.
+        let reference_pair =
+            if is_reference { independent_pair(&facts, &differences, &differences) } else { None };
+        let pair =
+            reference_pair.or_else(|| independent_pair(&facts, &differences, &alternatives))?;
+        Some(self.outcome_question(kind, step, UNCHANGED, &facts, pair))
+    }
+
+    /// Asks for two facts after the deletion in `version`. `differences` are the values that it
+    /// produces, and `alternatives` those of all deletions.
+    fn what_if_question(
+        &mut self,
+        step: usize,
+        version: usize,
+        mut differences: Vec<Alternative>,
+        mut alternatives: Vec<Alternative>,
+        shape: Shape,
+    ) -> Option<Draft> {
+        let before = self.table.facts(step, UNCHANGED)?;
+        let after = self.table.facts(step, version)?.clone();
+
+        // If the deletion changes a fact, the wrong value is that of the unchanged code. If it does
+        // not, the wrong value comes from another deletion.
+        for difference in &mut differences {
+            difference.value = before[&difference.label].value.clone();
+            difference.version = UNCHANGED;
+        }
+        alternatives
+            .retain(|alternative| after.get(&alternative.label) == before.get(&alternative.label));
+
         // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value
         // would always be correct.
-        let after = self.table.facts(step, version)?.clone();
-        alternatives
-            .retain(|alternative| after.get(&alternative.label) == facts.get(&alternative.label));
-        for alternative in &mut differences {
-            alternative.value = facts[&alternative.label].value.clone();
-            alternative.version = 0;
-        }
-        let [left_candidates, right_candidates] =
-            [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &differences });
-        let question_pair = find_pair(left_candidates, right_candidates)?;
-        Some(self.outcome_question(step, version, &after, question_pair, true))
+        let [left, right] = shape
+            .is_fact_changed
+            .map(|is_changed| if is_changed { &differences } else { &alternatives });
+        let pair = independent_pair(before, left, right)?;
+        Some(self.outcome_question(Kind::WhatIf, step, version, &after, pair))
     }
 
     /// Returns the values that these versions produce instead of those in `facts`, best first.
@@ -284,10 +346,11 @@ impl StepQuiz {
             }
         }
         self.rng.shuffle(&mut alternatives);
-        // A number that is off by one is often impossible, such as a term that does not exist.
-        let is_off_by_one = |version: usize| {
-            let version = version.checked_sub(1).map(|index| &self.versions[index]);
-            version.is_some_and(|version| {
+
+        // Put numbers that are off by one last. They are often impossible, such as a term that does
+        // not exist.
+        let is_off_by_one = |number: usize| {
+            self.version(number).is_some_and(|version| {
                 version.origin == Origin::Edit
                     && version.change.mutant.kind == mutants::Kind::OffByOne
             })
@@ -304,51 +367,62 @@ impl StepQuiz {
     /// Asks for two facts about the outcome with version `correct`.
     fn outcome_question(
         &mut self,
+        kind: Kind,
         step: usize,
         correct: usize,
         facts: &Facts,
-        mut question_pair: [Alternative; 2],
-        is_about_own_code: bool,
+        mut pair: [Alternative; 2],
     ) -> Draft {
-        let label = question_pair[0].label.clone();
-        self.rng.shuffle(&mut question_pair);
-        // The order of the values must not reveal which one is correct.
-        let [first, second] = question_pair.each_ref().map(|alternative| {
-            let mut values =
-                [(&facts[&alternative.label].value, None), (&alternative.value, Some(alternative))];
-            self.rng.shuffle(&mut values);
-            values
-                .map(|(value, distractor)| (format!("{}: {value}", alternative.label), distractor))
-        });
-        let pairs = first.iter().flat_map(|first| second.iter().map(move |second| [first, second]));
-        let choices: Vec<Choice> = pairs
-            .map(|[first, second]| {
-                let reasons = [first.1, second.1]
-                    .into_iter()
-                    .flatten()
-                    .map(|alternative| self.explain(alternative));
-                let explanation = reasons.collect::<Vec<_>>().join(" It ");
-                Choice { text: format!("{}; {}", first.0, second.0), why: explanation }
-            })
-            .collect();
-        let mut versions = vec![correct, question_pair[0].version, question_pair[1].version];
-        versions.retain(|version| *version != 0);
-        let mut question = self.blank_question(step, correct, &versions);
+        let label = pair[0].label.clone();
+        self.rng.shuffle(&mut pair);
+
+        // Combine each value of the first fact with each value of the second.
+        let first_claims = self.claims(facts, &pair[0]);
+        let second_claims = self.claims(facts, &pair[1]);
+        let mut choices = Vec::new();
+        for first in &first_claims {
+            for second in &second_claims {
+                let errors = first.error.into_iter().chain(second.error);
+                let reasons: Vec<String> = errors.map(|error| self.explain(error)).collect();
+                let text = format!("{}; {}", first.text, second.text);
+                choices.push(Choice { text, why: reasons.join(" It ") });
+            }
+        }
+
+        let premise = match self.version(correct) {
+            Some(Version { change, .. }) => {
+                let location = change_location(change);
+                format!("Suppose that the whole statement that starts at {location} is deleted. ")
+            }
+            None => String::new(),
+        };
         let server = &self.table.steps[step].server;
-        let premise = correct.checked_sub(1).map_or_else(String::new, |index| {
-            let index = change_location(&self.versions[index].change);
-            format!("Suppose that the whole statement that starts at {index} is deleted. ")
-        });
-        question.text =
-            format!("{premise}Which of these is true at the end of this step of {server}?");
-        question.right =
-            choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
-        Draft { question: Question { choices, is_about_own_code, ..question }, versions, label }
+        let mut versions = vec![correct, pair[0].version, pair[1].version];
+        versions.retain(|version| *version != UNCHANGED);
+        let question = Question {
+            text: format!("{premise}Which of these is true at the end of this step of {server}?"),
+            right: choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default(),
+            choices,
+            is_about_own_code: kind != Kind::Raft,
+            ..self.blank_question(step, correct, &versions)
+        };
+        Draft { question, versions, label }
+    }
+
+    /// Returns the correct and the wrong value of a fact, in random order.
+    fn claims<'a>(&mut self, facts: &Facts, wrong: &'a Alternative) -> [Claim<'a>; 2] {
+        let label = &wrong.label;
+        let mut claims = [
+            Claim { text: format!("{label}: {}", facts[label].value), error: None },
+            Claim { text: format!("{label}: {}", wrong.value), error: Some(wrong) },
+        ];
+        self.rng.shuffle(&mut claims);
+        claims
     }
 
     /// Says where a wrong value comes from, as the rest of a sentence about a choice.
     fn explain(&self, Alternative { label, version, .. }: &Alternative) -> String {
-        let origin = match version.checked_sub(1).map(|index| &self.versions[index]) {
+        let origin = match self.version(*version) {
             None => "the unchanged code".to_owned(),
             Some(Version { change, origin: Origin::Reference }) => {
                 format!("the reference solution's version of {}", change.function)
@@ -371,6 +445,8 @@ impl StepQuiz {
         position: usize,
     ) -> Option<Draft> {
         let Alternative { label, value, version: correct } = deciding_fact;
+
+        // The wrong choices are deletions that leave the fact unchanged.
         let is_harmless = |number: &usize| {
             self.versions[number - 1].origin == Origin::Deletion
                 && self
@@ -380,6 +456,7 @@ impl StepQuiz {
         };
         let mut versions: Vec<usize> = (1..=self.versions.len()).filter(is_harmless).collect();
         self.rng.shuffle(&mut versions);
+
         // The best wrong choices also matter in this step, or are at least in the same function.
         let function = &self.versions[correct - 1].change.function;
         let is_in_other_function =
@@ -387,6 +464,7 @@ impl StepQuiz {
         versions.sort_by_key(|number| {
             (!self.table.differs(step, *number), is_in_other_function(*number))
         });
+
         let change_of = |number: &usize| &self.versions[number - 1].change;
         let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change_of)?;
         let (choices, index) = line_choices(
@@ -394,7 +472,8 @@ impl StepQuiz {
             versions.iter().map(change_of),
             "leaves the result unchanged",
         );
-        let mut question = self.blank_question(step, 0, &[correct]);
+
+        let mut question = self.blank_question(step, UNCHANGED, &[correct]);
         question.text = format!(
             "One result of this step of {} is \"{label}: {}\". Each of these lines starts a \
              statement. Which statement, if deleted as a whole, would change that result?",
@@ -412,14 +491,7 @@ impl StepQuiz {
             versions.iter().map(|number| &self.versions[number - 1].change).collect();
         let lines: BTreeSet<String> =
             changes.iter().map(|change| change_location(change)).collect();
-        // A region's marker ends with the sections to read, in parentheses.
-        let source = changes.first().and_then(|change| {
-            let regions = regions::find(self.sources.text(&change.path)).ok()?;
-            let region = regions
-                .into_iter()
-                .find(|region| change.function.ends_with(&format!("::{}", region.function)))?;
-            Some(region.description.strip_suffix(')')?.rsplit_once('(')?.1.to_owned())
-        });
+        let source = changes.first().and_then(|change| self.further_reading(change));
         let outcome = self.table.outcome(step, correct);
         let step = &self.table.steps[step];
         Question {
@@ -432,6 +504,17 @@ impl StepQuiz {
         }
     }
 
+    /// Returns the sections to read about the changed function. Its region's marker ends with them,
+    /// in parentheses.
+    fn further_reading(&self, change: &GeneratedMutant) -> Option<String> {
+        let regions = regions::find(self.sources.text(&change.path)).ok()?;
+        let region = regions
+            .iter()
+            .find(|region| change.function.ends_with(&format!("::{}", region.function)))?;
+        let (_, sections) = region.description.strip_suffix(')')?.rsplit_once('(')?;
+        Some(sections.to_owned())
+    }
+
     /// Whether the step has the same outcomes when it is the only one that a new process repeats.
     /// If not, they depend on something that the question does not show.
     fn is_repeatable(&self, step: usize, versions: &[usize]) -> Result<bool, CliError> {
@@ -440,8 +523,27 @@ impl StepQuiz {
         let is_same =
             |version: &usize| replayed.facts(0, *version) == self.table.facts(step, *version);
         Ok(replayed.steps == std::slice::from_ref(shown_step)
-            && [0].iter().chain(versions).all(is_same))
+            && [UNCHANGED].iter().chain(versions).all(is_same))
     }
+}
+
+/// Returns the first pair with one value from each list whose facts are about different topics and
+/// do not imply each other.
+fn independent_pair(
+    facts: &Facts,
+    left_candidates: &[Alternative],
+    right_candidates: &[Alternative],
+) -> Option<[Alternative; 2]> {
+    for left in left_candidates {
+        for right in right_candidates {
+            if facts[&left.label].group != facts[&right.label].group
+                && without_numbers(&left.label) != without_numbers(&right.label)
+            {
+                return Some([left.clone(), right.clone()]);
+            }
+        }
+    }
+    None
 }
 
 /// Returns a label without its numbers, so that the same fact about another server counts as the

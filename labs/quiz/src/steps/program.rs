@@ -69,28 +69,30 @@ impl StepProgram {
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         mutants::sources::require_rust(&student_files, part)?;
+
+        // Select the versions of the functions in this part's files.
         let paths =
             &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;
         let candidates =
             sources.generate_in(|path| paths.iter().any(|part_path| part_path == path))?;
         let mut versions = select_versions(&candidates, &sources, seed);
-        versions.extend(
-            reference.into_iter().flat_map(|root| reference_versions(&candidates, &sources, root)),
-        );
+        if let Some(root) = reference {
+            versions.extend(reference_versions(&candidates, &sources, root));
+        }
+
+        // Build the program, dropping versions until the rest compile.
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
         let mut binary = None;
         let versions = compile::keep_valid(versions, |versions| {
             let programs = combine(versions, &sources)?;
-            let errors =
-                match tree.build_program(&compile::texts(&programs), "raft", "quiz-steps")? {
-                    Ok(built) => {
-                        binary = Some(built);
-                        Vec::new()
-                    }
-                    Err(errors) => errors,
-                };
-            Ok((programs, errors))
+            match tree.build_program(&compile::texts(&programs), "raft", "quiz-steps")? {
+                Ok(built) => {
+                    binary = Some(built);
+                    Ok((programs, Vec::new()))
+                }
+                Err(errors) => Ok((programs, errors)),
+            }
         })?;
         let binary = binary.expect("the last attempt had no errors");
         Ok((StepProgram { binary, part: part.to_owned(), seed }, sources, versions))
@@ -104,25 +106,31 @@ impl StepProgram {
         while !remaining.is_empty() {
             let (output, failure) = self.output(&remaining, step)?;
             table.read(&output);
-            // If a version has crashed the program, continue with the next one.
+
+            // One of these versions must have started, and the unchanged code must work.
             let last_index =
                 remaining.iter().position(|version| Some(*version) == table.last_started);
-            let Some(last_index) = last_index.filter(|_| table.outcome(0, 0).is_some()) else {
-                let Some(message) = table.panic else {
-                    return Err(CliError::usage(format!(
-                        "the quiz needs working {} code, but its program gave no result: {failure}",
-                        self.part
-                    )));
-                };
-                return Err(CliError::usage(format!(
-                    "the {} code panics ({message}), but the quiz needs working code. Run `cargo labs \
-                     progress` to see what to do next",
-                    self.part
-                )));
+            let has_baseline = table.outcome(0, 0).is_some();
+            match last_index {
+                // If a version has crashed the program, continue with the next one.
+                Some(index) if has_baseline => remaining.drain(..=index),
+                _ => return Err(self.broken_code_error(table.panic, &failure)),
             };
-            remaining.drain(..=last_index);
         }
         Ok(table)
+    }
+
+    fn broken_code_error(&self, panic: Option<String>, failure: &Failure) -> CliError {
+        let part = &self.part;
+        CliError::usage(match panic {
+            Some(message) => format!(
+                "the {part} code panics ({message}), but the quiz needs working code. Run `cargo \
+                 labs progress` to see what to do next"
+            ),
+            None => format!(
+                "the quiz needs working {part} code, but its program gave no result: {failure}"
+            ),
+        })
     }
 
     /// Returns the standard output, and how the program ended in case that is incomplete.
@@ -142,6 +150,8 @@ impl StepProgram {
         let mut child =
             command.spawn().with_context(|| format!("cannot start {}", binary.path().display()))?;
         let error_output = ErrorOutput::capture(&mut child);
+
+        // Read the output in a thread, so that the wait for it can time out.
         let (sender, receiver) = mpsc::channel();
         let stdout = child.stdout.take().expect("the output is piped");
         std::thread::spawn(move || {
@@ -151,6 +161,7 @@ impl StepProgram {
             let _ = sender.send(bytes);
         });
         let bytes = receiver.recv_timeout(TIMEOUT).unwrap_or_default();
+
         // An error means that the program has already exited.
         let _ = child.kill();
         let status = child.wait().context("cannot wait for the quiz's program")?;
@@ -161,21 +172,29 @@ impl StepProgram {
 
 /// Selects all deletions, and equally many other changes from each function.
 fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
-    let to_version =
-        |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
+    let mut versions = Vec::new();
+    for index in deletions(candidates, sources) {
+        versions.push(Version { change: candidates[index].clone(), origin: Origin::Deletion });
+    }
+
+    // Shuffle the other changes, and number them within each function.
     let mut others: Vec<&GeneratedMutant> =
         candidates.iter().filter(|change| OTHER_KINDS.contains(&change.mutant.kind)).collect();
     Rng::with_seed(seed).shuffle(&mut others);
-    let mut counts = BTreeMap::new();
-    others.sort_by_cached_key(|change| {
-        *counts.entry(&change.function).and_modify(|count| *count += 1).or_insert(0)
-    });
-    others.truncate(MAX_OTHER_CHANGES);
-    let deletion_versions = deletions(candidates, sources)
-        .into_iter()
-        .map(|index| &candidates[index])
-        .map(to_version(Origin::Deletion));
-    deletion_versions.chain(others.into_iter().map(to_version(Origin::Edit))).collect()
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut numbered = Vec::new();
+    for change in others {
+        let count = counts.entry(&change.function).or_default();
+        numbered.push((*count, change));
+        *count += 1;
+    }
+
+    // Take every function's first change, then every function's second one, and so on.
+    numbered.sort_by_key(|(number, _)| *number);
+    for (_, change) in numbered.into_iter().take(MAX_OTHER_CHANGES) {
+        versions.push(Version { change: change.clone(), origin: Origin::Edit });
+    }
+    versions
 }
 
 /// Returns the reference solution's version of each function that the student has written
@@ -185,29 +204,38 @@ fn reference_versions(
     sources: &Sources,
     root: &Path,
 ) -> Vec<Version> {
-    let mut functions = BTreeSet::new();
-    let mut files = BTreeMap::new();
-    let replace = |candidate: &GeneratedMutant| {
-        let (text, bodies) = files.entry(candidate.path.clone()).or_insert_with(|| {
+    let mut seen_functions = BTreeSet::new();
+    let mut reference_files = BTreeMap::new();
+    let mut versions = Vec::new();
+    for candidate in candidates {
+        // The first change to each function serves as the template for its version.
+        let is_new_function = seen_functions.insert((&candidate.path, candidate.mutant.body));
+        if !is_new_function {
+            continue;
+        }
+
+        // Find the function in the reference solution. Each file is read only once.
+        let (text, bodies) = reference_files.entry(&candidate.path).or_insert_with(|| {
             let text = std::fs::read_to_string(root.join(&candidate.path)).unwrap_or_default();
             let bodies = mutants::bodies(&text).unwrap_or_default();
             (text, bodies)
         });
-        let body = &text[bodies.iter().find(|body| body.name == candidate.function)?.bytes.clone()];
-        let body_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
-        let is_same = body
-            .split_whitespace()
-            .eq(sources.text(&candidate.path)[body_range.clone()].split_whitespace());
-        let mut change = candidate.clone();
-        change.mutant.at = body_range;
-        change.mutant.new = body.to_owned();
-        (!is_same).then_some(Version { change, origin: Origin::Reference })
-    };
-    candidates
-        .iter()
-        .filter(|candidate| functions.insert((&candidate.path, candidate.mutant.body)))
-        .filter_map(replace)
-        .collect()
+        let Some(body) = bodies.iter().find(|body| body.name == candidate.function) else {
+            continue;
+        };
+        let reference_body = &text[body.bytes.clone()];
+
+        // Replace the student's whole body, unless it differs only in whitespace.
+        let own_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
+        let own_body = &sources.text(&candidate.path)[own_range.clone()];
+        if !reference_body.split_whitespace().eq(own_body.split_whitespace()) {
+            let mut change = candidate.clone();
+            change.mutant.at = own_range;
+            change.mutant.new = reference_body.to_owned();
+            versions.push(Version { change, origin: Origin::Reference });
+        }
+    }
+    versions
 }
 
 fn combine(versions: &[Version], sources: &Sources) -> Result<BTreeMap<String, Program>, CliError> {

@@ -36,6 +36,7 @@ pub struct Outcome {
 pub struct Table {
     /// The steps.
     pub steps: Vec<Step>,
+    /// The distinct outcomes, by ID.
     outcomes: BTreeMap<String, Outcome>,
     /// For each version, the ID of each step's outcome. Version 0 is the unchanged code.
     versions: BTreeMap<usize, Vec<String>>,
@@ -68,8 +69,9 @@ impl Table {
                 }
                 ["begin", version] => self.last_started = version.parse().ok(),
                 ["version", version, ids] => {
-                    let ids = ids.split(' ').map(str::to_owned).collect();
-                    self.versions.extend(version.parse().ok().map(|version| (version, ids)));
+                    if let Ok(version) = version.parse() {
+                        self.versions.insert(version, ids.split(' ').map(str::to_owned).collect());
+                    }
                 }
                 ["panic", message] => self.panic = Some(message.to_owned()),
                 _ => {}
@@ -93,7 +95,11 @@ impl Table {
     /// Whether this version completes the step, but with a different outcome from the unchanged
     /// code.
     pub fn differs(&self, step: usize, version: usize) -> bool {
-        matches!((self.outcome(step, 0), self.outcome(step, version)), (Some(original), Some(other)) if !std::ptr::eq(original, other))
+        // Equal outcomes have the same ID, so they are the same entry of the map.
+        match (self.outcome(step, 0), self.outcome(step, version)) {
+            (Some(original), Some(other)) => !std::ptr::eq(original, other),
+            _ => false,
+        }
     }
 }
 
@@ -109,7 +115,9 @@ impl Step {
         let server = &self.server;
         let core = Value::parse(&self.core);
         let input = Value::parse(&self.input);
-        if let Some(saved_state) = input.first().filter(|_| input.name() == "Restart") {
+        if input.name() == "Restart"
+            && let Some(saved_state) = input.first()
+        {
             return format!(
                 "  {server} starts with:\n{}\n  Its disk contains:\n{}",
                 format_fields(&core),
@@ -127,16 +135,17 @@ impl Step {
     pub fn format_outcome(&self, outcome: &Outcome) -> String {
         let before = Value::parse(&self.core);
         let after = Value::parse(&outcome.core);
-        let changed_fields = after.items().iter().filter(|item| !before.items().contains(item));
-        let changed_fields = changed_fields
-            .map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
-        let effects = Value::parse(&outcome.effects);
-        let effects = effects.items().iter().map(|(_, effect)| effect.to_string());
-        let lines: String = changed_fields.chain(effects).map(|text| wrap_line(&text)).collect();
-        format!(
-            "  Changed fields and effects:\n{}",
-            if lines.is_empty() { wrap_line("none") } else { lines }
-        )
+        let mut lines = String::new();
+        for (name, value) in after.items().iter().filter(|item| !before.items().contains(item)) {
+            lines += &wrap_line(&format!("{}: {value}", name.as_deref().unwrap_or_default()));
+        }
+        for (_, effect) in Value::parse(&outcome.effects).items() {
+            lines += &wrap_line(&effect.to_string());
+        }
+        if lines.is_empty() {
+            lines = wrap_line("none");
+        }
+        format!("  Changed fields and effects:\n{lines}")
     }
 }
 
@@ -147,36 +156,44 @@ fn format_fields(value: &Value) -> String {
     let mut empty_fields = Vec::new();
     for (name, value) in value.items() {
         let name = name.as_deref().unwrap_or_default();
-        match value {
-            Value::Group { .. } if value.is_empty() => empty_fields.push(name),
-            Value::Group { name: kind, .. }
-                if kind != "Some" || value.to_string().contains(' ') =>
-            {
-                let is_map_of_structs =
-                    kind.is_empty() && value.first().is_some_and(|first| first.items().len() > 2);
-                match value.items() {
-                    items @ [(Some(_), _), ..] if is_map_of_structs => {
-                        long_fields.extend(items.iter().map(|(key, value)| {
-                            format!("{name}[{}]: {value}", key.as_deref().unwrap_or_default())
-                        }))
-                    }
-                    _ => long_fields.push(format!("{name}: {value}")),
-                }
+        let is_group = matches!(value, Value::Group { .. });
+        let is_short_option = value.name() == "Some" && !value.to_string().contains(' ');
+        if is_group && value.is_empty() {
+            empty_fields.push(name);
+        } else if !is_group || is_short_option {
+            short_fields.push(format!("{name}: {value}"));
+        } else if is_map_of_structs(value) {
+            for (key, entry) in value.items() {
+                long_fields
+                    .push(format!("{name}[{}]: {entry}", key.as_deref().unwrap_or_default()));
             }
-            _ => short_fields.push(format!("{name}: {value}")),
+        } else {
+            long_fields.push(format!("{name}: {value}"));
         }
     }
-    // The configuration is the same in every question.
+    // Put the configuration last, because it is the same in every question.
     long_fields.sort_by_key(|text| text.starts_with("config: "));
-    let empty_fields =
-        (!empty_fields.is_empty()).then(|| format!("empty or zero: {}", empty_fields.join(", ")));
-    let lines = [short_fields.join(", ")].into_iter().chain(long_fields).chain(empty_fields);
-    lines.filter(|text| !text.is_empty()).map(|text| wrap_line(&text)).collect()
+
+    let mut lines = Vec::new();
+    if !short_fields.is_empty() {
+        lines.push(short_fields.join(", "));
+    }
+    lines.extend(long_fields);
+    if !empty_fields.is_empty() {
+        lines.push(format!("empty or zero: {}", empty_fields.join(", ")));
+    }
+    lines.iter().map(|text| wrap_line(text)).collect()
+}
+
+/// Whether a value is a map whose entries have more than two fields, and so need a line each.
+fn is_map_of_structs(value: &Value) -> bool {
+    let Some((key, entry)) = value.items().first() else { return false };
+    value.name().is_empty() && key.is_some() && entry.items().len() > 2
 }
 
 fn wrap_line(text: &str) -> String {
     let options = textwrap::Options::new(WIDTH).initial_indent("    ").subsequent_indent("      ");
-    // A name stays on the same line as its value.
+    // While wrapping, use non-breaking spaces and hyphens to keep each name with its value.
     let text = text
         .replace(": ", ":\u{a0}")
         .replace(" no-op", "\u{a0}no\u{2011}op")

@@ -26,9 +26,10 @@ impl Value {
     /// Parses a value. Text in any other notation becomes a single atom.
     pub fn parse(text: &str) -> Value {
         let mut rest = text;
-        parse_value(&mut rest, 0)
-            .filter(|_| rest.is_empty())
-            .unwrap_or_else(|| Value::Atom(text.to_owned()))
+        match parse_value(&mut rest, 0) {
+            Some(value) if rest.is_empty() => value,
+            _ => Value::Atom(text.to_owned()),
+        }
     }
 
     /// Returns the name of the struct or variant, or the text of an atom.
@@ -107,24 +108,34 @@ impl fmt::Display for Value {
         if let Some(custom_format) = custom_format {
             return formatter.write_str(&custom_format);
         }
-        let is_shown =
-            |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
-        let items = items.iter().filter(is_shown).map(|(key, value)| match key {
-            Some(key) => format!("{key}: {value}"),
-            None => value.to_string(),
-        });
-        let items = items.collect::<Vec<_>>().join(", ");
-        // The kit's structs are identified by the field or variant that contains them. Other names
-        // may be variants.
-        let is_obvious =
-            ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end))
-                || OBVIOUS_NAMES.contains(&name.as_str());
+
+        let mut texts = Vec::new();
+        for (key, value) in items {
+            // Leave out the empty parts of a membership.
+            if name == "Membership" && value.is_empty() {
+                continue;
+            }
+            texts.push(match key {
+                Some(key) => format!("{key}: {value}"),
+                None => value.to_string(),
+            });
+        }
+        let items = texts.join(", ");
+
         match bracket {
-            '{' if is_obvious || name.is_empty() => write!(formatter, "{{{items}}}"),
+            '{' if is_obvious(name) || name.is_empty() => write!(formatter, "{{{items}}}"),
             '{' => write!(formatter, "{name} {{{items}}}"),
             _ => write!(formatter, "{name}{bracket}{items}{}", closing_bracket(*bracket)),
         }
     }
+}
+
+/// Whether a name belongs to one of the kit's structs, which the field or variant that contains
+/// them identifies. Other names may be variants, so they must be printed.
+fn is_obvious(name: &str) -> bool {
+    let is_message =
+        ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end));
+    is_message || OBVIOUS_NAMES.contains(&name)
 }
 
 const OBVIOUS_NAMES: [&str; 9] = [
@@ -147,12 +158,18 @@ fn closing_bracket(bracket: char) -> char {
     }
 }
 
+/// Consumes one value: a word, optionally followed by items in brackets.
 fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
-    let name = parse_word(rest).filter(|_| depth < MAX_DEPTH)?;
-    let Some(bracket) = rest.chars().next().filter(|character| "([{".contains(*character)) else {
-        return (!name.is_empty()).then_some(Value::Atom(name));
+    if depth >= MAX_DEPTH {
+        return None;
+    }
+    let name = parse_word(rest)?;
+    let Some(bracket @ ('(' | '[' | '{')) = rest.chars().next() else {
+        return if name.is_empty() { None } else { Some(Value::Atom(name)) };
     };
     *rest = &rest[1..];
+
+    // Read items up to the closing bracket. A value that is followed by a colon is a key.
     let mut items = Vec::new();
     loop {
         if let Some(after) = rest.trim_start().strip_prefix(closing_bracket(bracket)) {
@@ -175,13 +192,24 @@ fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
 fn parse_word(rest: &mut &str) -> Option<String> {
     let mut is_quoted = false;
     let mut is_escaped = false;
-    let end = rest.find(|character| {
-        let is_end = !is_quoted && "()[]{},:".contains(character);
-        is_quoted ^= character == '"' && !is_escaped;
-        is_escaped = is_quoted && character == '\\' && !is_escaped;
-        is_end
-    });
-    let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
+    let mut end = rest.len();
+    for (index, character) in rest.char_indices() {
+        if is_escaped {
+            is_escaped = false;
+        } else if character == '"' {
+            is_quoted = !is_quoted;
+        } else if is_quoted {
+            is_escaped = character == '\\';
+        } else if "()[]{},:".contains(character) {
+            end = index;
+            break;
+        }
+    }
+    if is_quoted {
+        return None;
+    }
+
+    let (word, after) = rest.split_at(end);
     *rest = after;
-    (!is_quoted).then(|| word.trim().to_owned())
+    Some(word.trim().to_owned())
 }
