@@ -62,10 +62,11 @@ pub(crate) fn add(
         files.insert(labs::student_files::SOLVED_PARTS_PATH.to_owned(), list.into_bytes());
     }
 
-    // Without a course, a standalone lab is only an offer.
+    // The README starts students on the first unsolved part. It skips standalone labs, unless a
+    // course lists them or there is no other part.
     let has_sequence = parts.iter().any(|part| !part.standalone);
-    let is_offer = |part: &Part| part.standalone && has_sequence && !has_course;
-    let first_unsolved = parts.iter().find(|part| !solved.contains(&part.lab) && !is_offer(part));
+    let is_skipped = |part: &Part| part.standalone && has_sequence && !has_course;
+    let first_unsolved = parts.iter().find(|part| !solved.contains(&part.lab) && !is_skipped(part));
     let readme = readme(files, first_unsolved, parts.last());
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());
 }
@@ -74,9 +75,9 @@ pub(crate) fn add(
 fn readme(files: &Files, first_unsolved: Option<&Part>, last: Option<&Part>) -> String {
     let part = first_unsolved.or(last);
     let lab = part.map_or("", |part| part.lab.as_str());
-    let mut tests = files.keys().filter(|path| path.ends_with(&format!("/{lab}.rs")));
-    let package = tests.find_map(|path| Some(path.split_once("/tests/labs/")?.0));
-    let package = part.and_then(Part::project).or(package).unwrap_or("raft");
+    let package =
+        part.and_then(Part::project).or_else(|| package_with_tests(files, lab)).unwrap_or("raft");
+
     let (result, next_step) = match first_unsolved {
         Some(_) => (
             "fails as expected: nothing is implemented yet",
@@ -99,6 +100,18 @@ fn readme(files: &Files, first_unsolved: Option<&Part>, last: Option<&Part>) -> 
         .replace("@PART@", lab)
         .replace("@FAILS@", result)
         .replace("@THEN@", &textwrap::fill(&next_step, 120))
+}
+
+/// Returns the package that has a file of graded tests for this part.
+fn package_with_tests<'a>(files: &'a Files, lab: &str) -> Option<&'a str> {
+    for path in files.keys() {
+        if let Some((package, _)) = path.split_once("/tests/labs/")
+            && path.ends_with(&format!("/{lab}.rs"))
+        {
+            return Some(package);
+        }
+    }
+    None
 }
 
 /// Returns a list item that names a part's files.

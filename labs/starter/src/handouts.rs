@@ -1,8 +1,9 @@
 //! Adapts the README and the book to a course: its name, parts, points and deadlines.
 //!
 //! A page keeps the text between `<!-- with NAME -->` and `<!-- end -->` only if the starter has
-//! what is named: a part, the `store`, the `python` style, or a `course` file. `<!-- without NAME -->` is the opposite,
-//! so no starter has a passage `<!-- without starter -->`. Passages can be nested.
+//! what is named: a part, the `store`, the `python` style, or a `course` file.
+//! `<!-- without NAME -->` is the opposite, so no starter has a passage `<!-- without starter -->`.
+//! Passages can be nested.
 
 use crate::course::{Course, LateRule, Rubric};
 use anyhow::{Context, bail};
@@ -14,7 +15,8 @@ use labs::syllabus::{self, Syllabus};
 const README: &str = "README.md";
 const BOOK_DIR: &str = "labs/book/src/";
 /// The chapter of the final project, and the part that it follows.
-const FINAL_PROJECT: (&str, &str) = ("transactions.md", "lab6a");
+const PROJECT_CHAPTER: &str = "transactions.md";
+const PART_BEFORE_PROJECT: &str = "lab6a";
 
 /// Adapts the pages. `list` has all parts of the kit, and `withheld` those that the starter lacks.
 pub(crate) fn adapt(
@@ -23,6 +25,7 @@ pub(crate) fn adapt(
     withheld: &[Part],
     course: Option<&Course>,
 ) -> anyhow::Result<()> {
+    // Remove the chapters and hints of the parts that students will never get.
     let is_omitted = |part: &&Part| match course {
         Some(course) => !course.parts.contains(&part.lab),
         None => part.standalone && withheld.contains(part),
@@ -36,10 +39,11 @@ pub(crate) fn adapt(
         files.remove(&format!("{BOOK_DIR}{part}.md"));
         files.remove(&format!("labs/hints/{part}.toml"));
     }
-    if omitted.contains(&FINAL_PROJECT.1) {
-        files.remove(&format!("{BOOK_DIR}{}", FINAL_PROJECT.0));
+    if omitted.contains(&PART_BEFORE_PROJECT) {
+        files.remove(&format!("{BOOK_DIR}{PROJECT_CHAPTER}"));
     }
 
+    // Adapt the remaining pages.
     let syllabus = course.map(Course::syllabus).unwrap_or_default();
     for (path, bytes) in files.iter_mut() {
         if !path.ends_with(".md") {
@@ -67,16 +71,18 @@ fn select_passages(
     course: Option<&Course>,
     omitted: &[&str],
 ) -> anyhow::Result<String> {
-    // The last passage to begin contains no other.
+    // Work backwards, because the last passage to begin contains no other.
     let mut text = text.to_owned();
     while let Some((before, rest)) = text.rsplit_once("<!-- with") {
         let (condition, rest) = rest.split_once(" -->").context("a comment has no end")?;
         let (mut passage, mut after) =
             rest.split_once("<!-- end -->").context("a passage has no `<!-- end -->`")?;
+        // The condition is the rest of `with NAME` or `without NAME`.
         let Some((negation, name)) = condition.split_once(' ') else {
             bail!("`<!-- with{condition} -->` names no part")
         };
-        // Markers on their own lines leave no empty ones.
+
+        // If the markers are on their own lines, remove those lines too.
         if before.ends_with('\n') && passage.starts_with('\n') {
             passage = &passage[1..];
             after = after.strip_prefix('\n').unwrap_or(after);
@@ -88,42 +94,43 @@ fn select_passages(
             "store" => course.is_none_or(|course| course.has_store),
             part => !omitted.contains(&part),
         };
-        text =
-            [before, if is_present == negation.is_empty() { passage } else { "" }, after].concat();
+        let applies = if negation.is_empty() { is_present } else { !is_present };
+        text = [before, if applies { passage } else { "" }, after].concat();
     }
     Ok(text)
 }
 
 /// Removes the table rows and the entries of the summary that name only omitted parts.
 fn without_rows_about(omitted: &[&str], text: &str) -> String {
-    let mut kept = String::new();
-    for line in text.split_inclusive('\n') {
-        let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
-        let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
-        if line.starts_with("- [") && line.contains("(python.md)") {
-            parts.push("python");
-        }
-        if line.contains(FINAL_PROJECT.0) {
-            parts.push(FINAL_PROJECT.1);
-        }
-        // The second cell of a rule's row is its first part, such as `3A`.
-        let cell = line.split('|').nth(2).unwrap_or_default().trim();
-        let first_part = format!("lab{}", cell.to_lowercase());
-        if line.starts_with("| `")
-            && cell.ends_with(char::is_uppercase)
-            && is_part_name(&first_part)
-        {
-            parts = vec![&first_part];
-        }
+    text.split_inclusive('\n').filter(|line| !is_row_about(omitted, line)).collect()
+}
 
-        let is_row = line.starts_with("| ") || line.starts_with("- [");
-        // The commands in the first chapter's table are only examples.
-        let is_omitted = !parts.is_empty() && parts.iter().all(|part| omitted.contains(part));
-        if !is_row || !is_omitted || line.starts_with("| `cargo") {
-            kept += line;
-        }
+/// Whether a line is a table row or an entry of the summary, and names only these parts.
+fn is_row_about(omitted: &[&str], line: &str) -> bool {
+    // The commands in the first chapter's table are only examples, so they stay.
+    let is_summary_entry = line.starts_with("- [");
+    let is_row = line.starts_with("| ") && !line.starts_with("| `cargo");
+    if !is_row && !is_summary_entry {
+        return false;
     }
-    kept
+
+    // A rule's row belongs to the part in its second cell, such as `3A`.
+    let cell = line.split('|').nth(2).unwrap_or_default().trim();
+    let rule_part = format!("lab{}", cell.to_lowercase());
+    if line.starts_with("| `") && cell.ends_with(char::is_uppercase) && is_part_name(&rule_part) {
+        return omitted.contains(&rule_part.as_str());
+    }
+
+    // Any other line belongs to the parts that it names, or whose chapters it links to.
+    let words = line.split(|ch: char| !ch.is_ascii_alphanumeric());
+    let mut parts: Vec<&str> = words.filter(|word| is_part_name(word)).collect();
+    if is_summary_entry && line.contains("(python.md)") {
+        parts.push("python");
+    }
+    if line.contains(PROJECT_CHAPTER) {
+        parts.push(PART_BEFORE_PROJECT);
+    }
+    !parts.is_empty() && parts.iter().all(|part| omitted.contains(part))
 }
 
 fn is_part_name(word: &str) -> bool {

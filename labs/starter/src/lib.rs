@@ -115,51 +115,14 @@ impl Handout<'_> {
             solved.extend(list.up_to(lab.trim())?);
         }
 
-        let mut included = Vec::from_iter(&list.parts);
-        if let Some(last) = self.through {
-            included.truncate(list.position(last)? + 1);
-            // Only a course can say that a standalone lab comes before the others.
-            let sequence = list.up_to(last)?;
-            included.retain(|part| {
-                self.course.is_some() || sequence.contains(part) || solved.contains(part)
-            });
-            if let Some(part) = solved.iter().rfind(|part| !included.contains(part)) {
-                bail!(
-                    "cannot include the solution to {}, because only the parts up to {last} are \
-                     included",
-                    part.lab
-                );
-            }
-        }
-
-        if self.style == Style::Python && solved.iter().all(|part| part.lab != python::LAST_PART) {
-            let last = list.position(python::LAST_PART).unwrap_or(usize::MAX);
-            let needs_rust = |part: &Part| {
-                part.project().is_none() && list.position(&part.lab).is_ok_and(|other| other > last)
-            };
-            if let Some(part) = self.through.and_then(|lab| list.part(lab))
-                && needs_rust(part)
-            {
-                bail!(
-                    "cannot include {} in the Python style: it needs a Raft in Rust. Add `--solved \
-                     {}` once lab 2 is over",
-                    part.lab,
-                    python::LAST_PART
-                );
-            }
-            included.retain(|part| !needs_rust(part));
-        }
-
-        let has_core =
-            |part: &&&Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
-        if self.style == Style::Open
-            && let Some(part) = solved.iter().find(has_core)
-        {
-            bail!(
-                "cannot include a solution to {} in the open style, where students design the Raft \
-                 core themselves; create a guided starter for students who need one",
-                part.lab
-            );
+        let mut included = match self.through {
+            Some(last) => self.parts_through(last, &list, &solved)?,
+            None => Vec::from_iter(&list.parts),
+        };
+        match self.style {
+            Style::Guided => {}
+            Style::Open => reject_solved_core(&solved)?,
+            Style::Python => self.limit_to_python(&mut included, &list, &solved)?,
         }
 
         let mut contents = Contents::default();
@@ -171,6 +134,75 @@ impl Handout<'_> {
         }
         Ok(contents)
     }
+
+    /// Returns the parts up to `last`, which must include the `solved` ones.
+    fn parts_through<'a>(
+        &self,
+        last: &str,
+        list: &'a StudentFiles,
+        solved: &[&Part],
+    ) -> anyhow::Result<Vec<&'a Part>> {
+        let mut included = Vec::from_iter(&list.parts[..=list.position(last)?]);
+
+        // Leave out the unsolved labs of other sequences. Only a course can say that a standalone
+        // lab comes before the others.
+        if self.course.is_none() {
+            let sequence = list.up_to(last)?;
+            included.retain(|part| sequence.contains(part) || solved.contains(part));
+        }
+
+        if let Some(part) = solved.iter().rfind(|part| !included.contains(part)) {
+            bail!(
+                "cannot include the solution to {}, because only the parts up to {last} are \
+                 included",
+                part.lab
+            );
+        }
+        Ok(included)
+    }
+
+    /// Removes the parts that need a Raft in Rust, unless the solution to lab 2 provides one.
+    fn limit_to_python(
+        &self,
+        included: &mut Vec<&Part>,
+        list: &StudentFiles,
+        solved: &[&Part],
+    ) -> anyhow::Result<()> {
+        if solved.iter().any(|part| part.lab == python::LAST_PART) {
+            return Ok(());
+        }
+        let last = list.position(python::LAST_PART).unwrap_or(usize::MAX);
+        let needs_rust = |part: &Part| {
+            part.project().is_none() && list.position(&part.lab).is_ok_and(|other| other > last)
+        };
+
+        if let Some(part) = self.through.and_then(|lab| list.part(lab))
+            && needs_rust(part)
+        {
+            bail!(
+                "cannot include {} in the Python style: it needs a Raft in Rust. Add `--solved {}` \
+                 once lab 2 is over",
+                part.lab,
+                python::LAST_PART
+            );
+        }
+        included.retain(|part| !needs_rust(part));
+        Ok(())
+    }
+}
+
+/// Rejects solutions to parts of Raft's core, which the open style does not have.
+fn reject_solved_core(solved: &[&Part]) -> anyhow::Result<()> {
+    for part in solved {
+        if part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR)) {
+            bail!(
+                "cannot include a solution to {} in the open style, where students design the Raft \
+                 core themselves; create a guided starter for students who need one",
+                part.lab
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Creates the starter for the workspace at `root`.
@@ -183,6 +215,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let kit = labs::kit_files::read(root)?;
     let has_store = handout.course.is_none_or(|course| course.has_store);
 
+    // Select the files, and replace the solution with stubs in the requested style.
     let mut files = selection::select(&kit, has_store);
     insert_stubs(&mut files, &kit, &list, &contents.solved, handout)?;
     let python_solution = files.remove(student_files::PYTHON_CORE).unwrap_or_default();
@@ -198,6 +231,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
         }
     }
 
+    // Remove the tests of the parts that students do not get yet, and what only those need.
     let (included, withheld): (Vec<Part>, Vec<Part>) =
         list.parts.iter().cloned().partition(|part| contents.included.contains(&part.lab));
     unreleased::withhold_tests(&mut files, &withheld, &included)?;
@@ -206,6 +240,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     }
     manifests::trim(&mut files, &kit)?;
 
+    // Add the starter's own files, and adapt the pages to it.
     added::add(
         &mut files,
         &included,
@@ -252,6 +287,7 @@ fn insert_stubs(
         }
     }
 
+    // Set the lints of those crates.
     for (root, has_stubs) in crates {
         if let Some(text) = files.get_mut(&root) {
             let allow = if has_stubs { ALLOW_IN_CRATE } else { "" };
@@ -338,7 +374,8 @@ fn unlisted_regions(path: &str, regions: &[Region], list: &StudentFiles) -> Vec<
 
 /// Removes a part's blocks of solution code. [`regions_by_file`] has checked their markers.
 pub(crate) fn without_solution(text: &str, lab: &str) -> String {
-    regions::split_solutions(text, lab).expect("every block has an end").0
+    let (remaining, _) = regions::split_solutions(text, lab).expect("every block has an end");
+    remaining
 }
 
 /// Returns a message for each block of solution code that a starter would not withhold.
@@ -361,14 +398,17 @@ fn invalid_blocks(path: &str, text: &str, regions: &[Region]) -> Vec<String> {
 /// Empties each top-level struct below a marker such as `// fields lab1: what to add`. Its fields
 /// are part of the solution, so the marker's text takes their place.
 fn without_fields(text: &str, lab: &str) -> String {
-    let split = || {
-        let (before, rest) = text.split_once(&format!("\n// fields {lab}: "))?;
-        let (task, rest) = rest.split_once('\n')?;
-        let (head, rest) = rest.split_once("{\n")?;
-        let after = without_fields(rest.split_once("\n}")?.1, lab);
-        Some(format!("{before}\n{head}{{\n    // {lab}: {task}\n}}{after}"))
-    };
-    split().unwrap_or_else(|| text.to_owned())
+    empty_marked_structs(text, lab).unwrap_or_else(|| text.to_owned())
+}
+
+/// Does the work of [`without_fields`]. Returns `None` if the text has no marked struct.
+fn empty_marked_structs(text: &str, lab: &str) -> Option<String> {
+    let (before, rest) = text.split_once(&format!("\n// fields {lab}: "))?;
+    let (task, rest) = rest.split_once('\n')?;
+    let (head, rest) = rest.split_once("{\n")?;
+    let (_fields, rest) = rest.split_once("\n}")?;
+    let after = without_fields(rest, lab);
+    Some(format!("{before}\n{head}{{\n    // {lab}: {task}\n}}{after}"))
 }
 
 /// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would

@@ -19,6 +19,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         .map(str::to_owned)
         .collect();
 
+    // Trim each package's manifest, and note which dependencies remain.
     let mut dependencies = BTreeSet::new();
     for package in &packages {
         let path = format!("{package}/{MANIFEST}");
@@ -29,6 +30,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         files.insert(path, manifest.to_string().into_bytes());
     }
 
+    // Trim the workspace's members and shared dependencies.
     let mut manifest = parse_manifest(files, MANIFEST)?;
     let workspace = manifest["workspace"].or_insert(Item::Table(Table::new()));
     set_default_members(workspace, course)?;
@@ -37,6 +39,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
         shared.retain(|name, _| dependencies.contains(name));
     }
 
+    // Remove the profile settings and the aliases of what is gone.
     let names = removed_packages(&removed_members, files, course)?;
     remove_profiles(&mut manifest, &names);
     remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
@@ -48,15 +51,14 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
 fn remove_missing_members(workspace: &mut Item, packages: &[String]) -> BTreeSet<String> {
     let mut removed = BTreeSet::new();
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
-        members.retain(|member| {
+        for member in members.iter() {
             let directory = member.as_str().unwrap_or_default();
-            let is_kept =
-                directory.ends_with('*') || packages.iter().any(|package| package == directory);
-            if !is_kept {
+            let is_pattern = directory.ends_with('*');
+            if !is_pattern && !packages.iter().any(|package| package == directory) {
                 removed.insert(directory.to_owned());
             }
-            is_kept
-        });
+        }
+        members.retain(|member| !removed.contains(member.as_str().unwrap_or_default()));
     }
     removed
 }
@@ -86,9 +88,11 @@ fn removed_packages(
 /// own projects. The production store would double the number of crates to build.
 fn set_default_members(workspace: &mut Item, course: &Files) -> anyhow::Result<()> {
     let Some(table) = workspace.as_table_mut() else { return Ok(()) };
-    if table.remove("default-members").is_none() {
+    if !table.contains_key("default-members") {
         return Ok(());
     }
+    table.remove("default-members");
+
     let list = StudentFiles::parse(&String::from_utf8_lossy(&course[student_files::PATH]))?;
     let files = list.all().filter(|part| part.project().is_none()).flat_map(|part| &part.files);
     let packages: BTreeSet<&str> =
@@ -108,6 +112,8 @@ fn unused_crates(
         return Ok(BTreeSet::new());
     }
     let lock = parse_manifest(course, LOCK_FILE)?;
+
+    // Start with all third-party crates, and remove those that can be reached from a dependency.
     let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
     let mut unused: Vec<&Table> =
         packages.filter(|package| package.contains_key("source")).collect();
@@ -147,11 +153,10 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
         targets.retain(|target| {
             let get_str = |key: &str| target.get(key).and_then(Item::as_str);
             let name = get_str("name").unwrap_or_default();
-            let path = get_str("path").map(str::to_owned);
-            let candidates = path.map_or_else(
-                || vec![format!("{folder}/{name}.rs"), format!("{folder}/{name}/main.rs")],
-                |path| vec![path],
-            );
+            let candidates = match get_str("path") {
+                Some(path) => vec![path.to_owned()],
+                None => vec![format!("{folder}/{name}.rs"), format!("{folder}/{name}/main.rs")],
+            };
             candidates.iter().any(|candidate| files.contains_key(&format!("{package}/{candidate}")))
         });
         if targets.is_empty() {
@@ -162,39 +167,52 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
 
 /// Removes dev-dependencies that none of the package's tests use.
 fn remove_unused_dev_dependencies(manifest: &mut DocumentMut, package: &str, files: &Files) {
-    // Some packages also have tests in their source folder.
+    // Join the package's code. Some packages also have tests in their source folder.
     let folders = ["tests", "src"].map(|folder| format!("{package}/{folder}/"));
-    let is_inside = |path: &str| folders.iter().any(|folder| path.starts_with(folder));
-    let tests = files.iter().filter(|(path, _)| is_inside(path) && path.ends_with(".rs"));
-    let tests: String = tests.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
-    let is_used = |name: &str| tests.contains(&format!("{}::", name.replace('-', "_")));
-    let trim = |table: &mut dyn TableLike| {
-        let Some(dependencies) = table.get_mut("dev-dependencies").and_then(Item::as_table_mut)
-        else {
-            return;
-        };
-        dependencies.retain(|name, _| is_used(name));
-        if dependencies.is_empty() {
-            table.remove("dev-dependencies");
+    let mut code = String::new();
+    for (path, bytes) in files {
+        if path.ends_with(".rs") && folders.iter().any(|folder| path.starts_with(folder)) {
+            code += &String::from_utf8_lossy(bytes);
         }
-    };
-    trim(manifest.as_table_mut());
+    }
+
+    // Trim the common dependencies, and those of each platform.
+    retain_dev_dependencies_in(&code, manifest.as_table_mut());
     let platforms = manifest.get_mut("target").and_then(Item::as_table_mut);
     for (_, platform) in platforms.into_iter().flat_map(Table::iter_mut) {
-        platform.as_table_like_mut().map(trim);
+        if let Some(table) = platform.as_table_like_mut() {
+            retain_dev_dependencies_in(&code, table);
+        }
+    }
+}
+
+/// Keeps only those of a table's dev-dependencies that `code` refers to.
+fn retain_dev_dependencies_in(code: &str, table: &mut dyn TableLike) {
+    let Some(dependencies) = table.get_mut("dev-dependencies").and_then(Item::as_table_mut) else {
+        return;
+    };
+    dependencies.retain(|name, _| code.contains(&format!("{}::", name.replace('-', "_"))));
+    if dependencies.is_empty() {
+        table.remove("dev-dependencies");
     }
 }
 
 /// Returns the names of all dependencies of a package.
 fn dependencies_of(manifest: &DocumentMut) -> BTreeSet<String> {
-    let platforms = manifest.get("target").and_then(Item::as_table_like);
-    let platforms =
-        platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, platform)| platform));
-    let tables = std::iter::once(manifest.as_item()).chain(platforms);
-    let kinds = ["dependencies", "dev-dependencies", "build-dependencies"];
-    let lists = tables.flat_map(|table| kinds.map(|kind| table.get(kind)));
-    let lists = lists.flatten().filter_map(Item::as_table_like);
-    lists.flat_map(|list| list.iter().map(|(name, _)| name.to_owned())).collect()
+    let mut tables = vec![manifest.as_item()];
+    if let Some(platforms) = manifest.get("target").and_then(Item::as_table_like) {
+        tables.extend(platforms.iter().map(|(_, platform)| platform));
+    }
+
+    let mut names = BTreeSet::new();
+    for table in tables {
+        for kind in ["dependencies", "dev-dependencies", "build-dependencies"] {
+            if let Some(list) = table.get(kind).and_then(Item::as_table_like) {
+                names.extend(list.iter().map(|(name, _)| name.to_owned()));
+            }
+        }
+    }
+    names
 }
 
 /// Removes the aliases that run one of these packages.

@@ -39,11 +39,15 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let guided_list = StudentFiles::parse(&text(files, student_files::PATH)?)?;
     let open = guided_list.for_open_style();
     write_list(files, &open)?;
-    let core: Vec<&str> =
+
+    // Adapt the handouts while the guided core's files, which name its functions, still exist.
+    let mut core: Vec<&str> =
         guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
-    let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
+    core.retain(|file| file.starts_with(CORE_DIR));
     let functions = functions(files, &core)?;
     convert_handouts(files, &guided_list, &core, &functions)?;
+
+    // Replace the guided core, in Rust and in Python, with the students' single file.
     let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
         !core.contains(&path.as_str())
@@ -51,7 +55,10 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
             && !server.iter().any(|server| path.starts_with(server.as_str()))
     });
     edit_file(files, &format!("{CORE_DIR}mod.rs"), |text| {
-        text.contains(&format!("\nmod {SERVER};\n")).then(|| text.replace(SERVER, OWN_SERVER))
+        if !text.contains(&format!("\nmod {SERVER};\n")) {
+            return None;
+        }
+        Some(text.replace(SERVER, OWN_SERVER))
     })?;
     files.insert(OWN_CORE.to_owned(), own_core()?.into_bytes());
     Ok(open)
@@ -91,44 +98,29 @@ fn convert_handouts(
     core: &[&str],
     functions: &[String],
 ) -> anyhow::Result<()> {
-    let is_core_part = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
-    for Part { lab, .. } in guided_list.all().filter(is_core_part) {
+    for Part { lab, .. } in guided_list.all().filter(|part| part.is_core()) {
         files.remove(&format!("{HINTS_DIR}{lab}.toml"));
-        edit_file(files, &format!("{BOOK_DIR}{lab}.md"), |text| {
-            let task = between(text, "\n**You write** ", "\n\n")?;
-            let text =
-                text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
-            let text = text.replace(between(&text, STEPS_SECTION, "\n## ")?, "");
-            let provided = between(&text, PROVIDED_SECTION, "\n## ")?;
-            Some(text.replace(provided, &required_section(provided)))
-        })?;
+        edit_file(files, &format!("{BOOK_DIR}{lab}.md"), convert_chapter)?;
     }
-    // The chapter's last step is about Raft's read functions.
-    edit_file(files, &format!("{BOOK_DIR}lab3a.md"), |text| {
-        Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
-    })?;
-    // Students declare the fields of their own core themselves.
-    edit_file(files, &format!("{BOOK_DIR}own.md"), |text| {
-        Some(text.replace(between(text, "\n| the guided `Core` |", "\n")?, ""))
-    })?;
-    // These files map each line of Figure 2 to its function, and list the functions to check when a
-    // rule is violated.
+
+    // Remove the last step of lab 3A, which is about Raft's read functions.
+    remove_passage(files, "lab3a.md", "\n### 6. Read without writing\n", "\n## ")?;
+    // Remove the row about the guided core's fields, because students declare their own.
+    remove_passage(files, "own.md", "\n| the guided `Core` |", "\n")?;
+    // Remove the files that map each line of Figure 2 to its function, and list the functions to
+    // check when a rule is violated.
     files.remove(&format!("{BOOK_DIR}figure2.md"));
     files.remove(&format!("{HINTS_DIR}rules.toml"));
-    edit_file(files, &format!("{BOOK_DIR}SUMMARY.md"), |text| {
-        Some(text.replace(between(text, "\n- [Figure 2, line by line]", "\n")?, ""))
-    })?;
-    let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.message))?.swap_remove(0);
-    let line =
-        1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
-    let message = format!(
-        "not implemented: {}: {}: {} ({OWN_CORE}:{line})",
-        first.lab, first.function, first.description
-    );
+    remove_passage(files, "SUMMARY.md", "\n- [Figure 2, line by line]", "\n")?;
+
+    // In the first chapter, show the failure that students will really see.
+    let message = first_stub_message()?;
     edit_file(files, &format!("{BOOK_DIR}start.md"), |text| {
         let sample = between(text, "\nnot implemented: lab2a: ", "\n```")?;
         Some(text.replace(sample, &format!("\n{}", textwrap::fill(&message, 88))))
     })?;
+
+    // Remove the other hints about the guided functions, and make all pages name the new file.
     for (path, bytes) in files.iter_mut() {
         if path.starts_with(HINTS_DIR) {
             let hints = without_hints_on(functions, &String::from_utf8_lossy(bytes));
@@ -139,6 +131,34 @@ fn convert_handouts(
         }
     }
     Ok(())
+}
+
+/// Returns a chapter about the core without its steps, and without the description of the provided
+/// code. Returns `None` if one of these sections is missing.
+fn convert_chapter(text: &str) -> Option<String> {
+    let task = between(text, "\n**You write** ", "\n\n")?;
+    let text = text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
+    let text = text.replace(between(&text, STEPS_SECTION, "\n## ")?, "");
+    let provided = between(&text, PROVIDED_SECTION, "\n## ")?;
+    Some(text.replace(provided, &required_section(provided)))
+}
+
+/// Removes the text from `start` up to the next `end` from a page of the book.
+fn remove_passage(files: &mut Files, page: &str, start: &str, end: &str) -> anyhow::Result<()> {
+    edit_file(files, &format!("{BOOK_DIR}{page}"), |text| {
+        Some(text.replace(between(text, start, end)?, ""))
+    })
+}
+
+/// Returns the message with which the first stub in the students' file fails.
+fn first_stub_message() -> anyhow::Result<String> {
+    let region = regions::find(TEMPLATE).map_err(|error| anyhow!(error.message))?.swap_remove(0);
+    let line =
+        1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
+    Ok(format!(
+        "not implemented: {}: {}: {} ({OWN_CORE}:{line})",
+        region.lab, region.function, region.description
+    ))
 }
 
 /// Returns a section with the paragraphs of `provided` that apply to every design, or nothing if

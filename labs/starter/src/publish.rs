@@ -40,14 +40,15 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let solved = handout.parts(&list)?.solved;
     let has_rust_raft = solved.iter().any(|part| part == python::LAST_PART);
 
-    let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
-        .map_err(|error| {
+    let Written { file_count, repository_status } =
+        write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|error| {
             CliError::failed(format!(
                 "{error:#}. The directory {} is incomplete; delete it and try again",
                 out.display()
             ))
         })?;
 
+    // Warn about what the starter lacks.
     if let Some(message) = labs::kit_files::describe_left_out(&workspace.root)? {
         println!("{message}\n");
     }
@@ -70,11 +71,19 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
             python::LAST_PART
         );
     }
+
+    print_summary(arguments, file_count);
+    println!("{repository_status}");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Says what was created, and what to do about the solutions in it.
+fn print_summary(arguments: &StarterArguments, file_count: usize) {
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
-        "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first \
-         steps.",
-        out.display()
+        "Created the starter in {}: {file_count} files{vendor_note}. Its README.md explains the \
+         first steps.",
+        arguments.out.display()
     );
     for part in arguments.solved.iter().flat_map(|names| names.split(',')) {
         println!(
@@ -82,8 +91,6 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
              {part}"
         );
     }
-    println!("{repository}");
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Rejects a directory that is not empty.
@@ -122,6 +129,8 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
 /// Returns notes about the course file, and about files with rules that the starter does not show.
 pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
     let mut notes = course.map(|course| course.rubric.notes.clone()).unwrap_or_default();
+
+    // Look for misplaced files in the top two levels of the workspace.
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::new();
     for entry in entries(root) {
@@ -146,30 +155,40 @@ pub fn notes(root: &Path, course: Option<&Course>) -> Vec<String> {
     notes
 }
 
+/// What [`write()`] has created.
+struct Written {
+    /// The number of files, excluding dependencies.
+    file_count: usize,
+    /// A message that says whether the starter is a git repository.
+    repository_status: String,
+}
+
 /// Writes the files, their record and, if requested, the dependencies; then commits everything.
-/// Returns the number of files, excluding dependencies, and a status message about the repository.
 fn write(
     course: &Path,
     out: &Path,
     files: &Files,
     solved: Vec<String>,
     with_crates: bool,
-) -> anyhow::Result<(usize, String)> {
+) -> anyhow::Result<Written> {
     files::write(files, out)?;
     let starter = Workspace { root: out.to_owned(), target_directory: None };
-    // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove
-    // them on the first build.
+
+    // Let cargo prune the lock file, which still lists the dependencies of the course's own tree.
+    // Otherwise the students' first build would change it.
     let _ = labs::cargo::metadata(starter.cargo(), &[]);
     if with_crates {
         vendor::add(&starter)?;
     }
+
+    // Record the files of the kit, which `cargo labs upgrade` needs.
     let mut paths = files::paths_below(out)?;
     let kit_paths = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR_DIR)).cloned();
     let kit_files = files::read(out, kit_paths)?;
     let record = KitRecord::from_files(&kit_files, solved).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
-    Ok((kit_files.len() + 1, commit(course, out, &paths)))
+    Ok(Written { file_count: kit_files.len() + 1, repository_status: commit(course, out, &paths) })
 }
 
 /// Creates a repository with one commit containing these files. Returns a message that describes

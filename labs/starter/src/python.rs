@@ -61,6 +61,7 @@ pub fn regions(source: &str) -> anyhow::Result<Vec<Region<'_>>> {
     Ok(regions)
 }
 
+/// Parses the marker at this offset, and the method below it.
 fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
     let (marker, rest) = source[start..].split_once('\n')?;
     let (lab, task) = marker.strip_prefix("    # region ")?.split_once(": ")?;
@@ -71,7 +72,8 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
         return None;
     }
 
-    let first = source.len() - rest.len();
+    // The body continues as long as its lines are indented or empty.
+    let body_start = source.len() - rest.len();
     let mut length = 0;
     for line in rest.split_inclusive('\n') {
         if !line.trim().is_empty() && !line.starts_with("        ") {
@@ -79,8 +81,8 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
         }
         length += line.len();
     }
-    let end = first + rest[..length].trim_end().len();
-    Some(Region { lab, function, task, body: first..end })
+    let body_end = body_start + rest[..length].trim_end().len();
+    Some(Region { lab, function, task, body: body_start..body_end })
 }
 
 /// Returns the students' file with stubs, except in the `solved` parts.
@@ -90,6 +92,7 @@ fn region_at(source: &str, start: usize) -> Option<Region<'_>> {
 pub fn with_stubs(solution: &str, solved: &[String]) -> anyhow::Result<String> {
     let solution = solution.replace("\r\n", "\n");
     let mut source = solution.clone();
+    // Work backwards, so that the offsets of the earlier bodies stay valid.
     for Region { lab, function, task, body } in regions(&solution)?.into_iter().rev() {
         if !solved.iter().any(|part| part == lab) {
             let message = format!("{lab}: {function}: {task}");
@@ -125,6 +128,7 @@ pub fn configure(files: &mut Files) -> anyhow::Result<StudentFiles> {
 
 /// Makes the book refer to the Python files.
 pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow::Result<()> {
+    // Add a notice below the title of each chapter that is about Python.
     for part in list.all().filter(|part| part.is_python()) {
         edit_file(files, &format!("labs/book/src/{}.md", part.lab), |page| {
             let (title, body) = page.split_once('\n')?;
@@ -132,6 +136,7 @@ pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow
         })?;
     }
 
+    // Correct the line number in the first chapter's sample failure. Its file is renamed below.
     let source = text(files, PYTHON_CORE)?;
     let line = source.lines().position(|line| line.contains("\"lab2a: on_vote: "));
     edit_file(files, "labs/book/src/start.md", |page| {
@@ -140,6 +145,7 @@ pub(crate) fn convert_handouts(files: &mut Files, list: &StudentFiles) -> anyhow
         Some(format!("{before}election.rs:{number}{}", after.trim_start_matches(char::is_numeric)))
     })?;
 
+    // Replace the paths of the Rust files.
     let is_handout = |path: &str| {
         (path.starts_with("labs/book/src/") && path.ends_with(".md") && path != CHAPTER)
             || path.starts_with("labs/hints/lab2")

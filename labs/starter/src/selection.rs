@@ -53,29 +53,43 @@ const REPLACEMENTS: [(&str, &str); 3] =
 pub(crate) fn select(course: &Files, has_store: bool) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
-    let is_selected = |path: &str| {
-        if !has_store && STORE_PATHS.iter().any(|prefix| path.starts_with(prefix)) {
-            return false;
+
+    let mut files = Files::new();
+    for (path, bytes) in course {
+        if !is_selected(path, &packages, has_store) {
+            continue;
         }
-        if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder))
-        {
-            return !is_for_developers(relative_path);
-        }
-        let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));
-        // Instructors name some of these files themselves, in any letter case.
-        let path = path.to_lowercase();
-        !COURSE_ONLY_PATHS.iter().any(|prefix| path.starts_with(&prefix.to_lowercase()))
-            && !relative_paths.any(is_for_developers)
-    };
-    let selected = course.iter().filter(|(path, _)| is_selected(path)).map(|(path, bytes)| {
-        if !path.contains(GRADED_TESTS) || !path.ends_with(".rs") {
-            return (path.clone(), bytes.clone());
-        }
-        let text = String::from_utf8_lossy(bytes).into_owned();
-        let text = REPLACEMENTS.iter().fold(text, |text, (old, new)| text.replace(old, new));
-        (path.clone(), text.into_bytes())
-    });
-    selected.collect()
+        let is_graded_test = path.contains(GRADED_TESTS) && path.ends_with(".rs");
+        let bytes = if is_graded_test { without_kit_tests(bytes) } else { bytes.clone() };
+        files.insert(path.clone(), bytes);
+    }
+    files
+}
+
+/// Returns whether students get a file. `packages` are the folders of all packages.
+fn is_selected(path: &str, packages: &[&str], has_store: bool) -> bool {
+    if !has_store && STORE_PATHS.iter().any(|prefix| path.starts_with(prefix)) {
+        return false;
+    }
+    if let Some(relative_path) = CHAOS_DIRS.iter().find_map(|folder| path.strip_prefix(folder)) {
+        return !is_for_developers(relative_path);
+    }
+
+    // Ignore letter case here, because instructors name some of these files themselves.
+    let lower_path = path.to_lowercase();
+    if COURSE_ONLY_PATHS.iter().any(|prefix| lower_path.starts_with(&prefix.to_lowercase())) {
+        return false;
+    }
+    !packages.iter().filter_map(|package| path.strip_prefix(package)).any(is_for_developers)
+}
+
+/// Applies the [`REPLACEMENTS`] to a source file.
+fn without_kit_tests(bytes: &[u8]) -> Vec<u8> {
+    let mut text = String::from_utf8_lossy(bytes).into_owned();
+    for (old, new) in REPLACEMENTS {
+        text = text.replace(old, new);
+    }
+    text.into_bytes()
 }
 
 /// Returns whether only kit developers need this file. The path is relative to its package.
@@ -92,15 +106,16 @@ pub(crate) fn remove_dead_links(starter: &mut Files, course: &Files) {
     let missing: Vec<&String> = course.keys().filter(|path| !starter.contains_key(*path)).collect();
     for (page, bytes) in starter.iter_mut().filter(|(path, _)| path.ends_with(".md")) {
         let mut text = String::from_utf8_lossy(bytes).into_owned();
+
+        // A link is `[text](target)`. Work backwards, so that the earlier offsets stay valid.
         let separators: Vec<usize> = text.rmatch_indices("](").map(|(index, _)| index).collect();
         for separator in separators {
-            let (Some(start), Some(length)) =
-                (text[..separator].rfind('['), text[separator..].find(')'))
-            else {
-                continue;
-            };
-            if missing.contains(&&resolve(page, &text[separator + 2..separator + length])) {
-                text.replace_range(separator..=separator + length, "");
+            let Some(start) = text[..separator].rfind('[') else { continue };
+            let Some(length) = text[separator..].find(')') else { continue };
+            let end = separator + length;
+            let target = resolve(page, &text[separator + "](".len()..end]);
+            if missing.contains(&&target) {
+                text.replace_range(separator..=end, "");
                 text.remove(start);
             }
         }

@@ -39,6 +39,8 @@ pub(crate) fn withhold_tests(
     if parts.is_empty() {
         return Ok(());
     }
+
+    // Remove the packages of standalone parts, unless an included part shares them.
     let is_removable = |part: &&Part| {
         part.standalone && included.iter().all(|other| other.project() != part.project())
     };
@@ -47,29 +49,39 @@ pub(crate) fn withhold_tests(
 
     for Part { lab, .. } in parts {
         // The parts of lab 6 share a module, whose helpers need the first part.
-        let (lab, tools) = if lab == "lab6a" { ("lab6", NO_SCRIPTS) } else { (lab.as_str(), "") };
-        files.retain(|path, _| !path.contains(&format!("/tests/labs/{lab}/")));
-        for (path, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".rs")) {
-            if path.contains("/tests/labs/") && path.ends_with(&format!("/{lab}.rs")) {
-                *bytes = (module_without_scenarios(lab) + tools).into_bytes();
-                continue;
-            }
-            let text = String::from_utf8_lossy(bytes);
-            if !text.lines().any(|line| line == format!("mod {lab};")) {
-                continue;
-            }
-            // A part can have tests in addition to its scenarios, which are removed as well.
-            let text =
-                text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
-            *bytes = allow_unused(&text).into_bytes();
+        if lab == "lab6a" {
+            empty_test_module(files, "lab6", NO_SCRIPTS);
+        } else {
+            empty_test_module(files, lab, "");
         }
     }
     remove_unused_scripts(files);
+
     let list = files
         .get_mut(student_files::PATH)
         .with_context(|| format!("{} does not exist", student_files::PATH))?;
     *list = with_later_parts(&String::from_utf8_lossy(list), parts, &removed)?.into_bytes();
     Ok(())
+}
+
+/// Replaces the test module `lab` with one that has no scenarios, followed by `extra_code`.
+fn empty_test_module(files: &mut Files, lab: &str, extra_code: &str) {
+    files.retain(|path, _| !path.contains(&format!("/tests/labs/{lab}/")));
+    for (path, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".rs")) {
+        if path.contains("/tests/labs/") && path.ends_with(&format!("/{lab}.rs")) {
+            *bytes = (module_without_scenarios(lab) + extra_code).into_bytes();
+            continue;
+        }
+
+        // In the file that declares the module, remove the part's other tests, and allow the code
+        // that is now unused.
+        let text = String::from_utf8_lossy(bytes);
+        if text.lines().any(|line| line == format!("mod {lab};")) {
+            let text =
+                text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
+            *bytes = allow_unused(&text).into_bytes();
+        }
+    }
 }
 
 /// Removes the tests that start the production store's servers.
@@ -117,7 +129,9 @@ fn with_later_parts(list: &str, later: &[Part], removed: &[&Part]) -> anyhow::Re
     let mut list: DocumentMut = list.parse().with_context(context)?;
     let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut);
     let parts = parts.context("it has no parts").with_context(context)?;
-    // The comments at the top of the file belong to its first table.
+
+    // Take the parts out. Preserve the comments at the top of the file, which belong to its first
+    // table.
     let header = parts.get(0).and_then(|first| first.decor().prefix().cloned());
     parts.retain(|table| removed.iter().all(|part| table["lab"].as_str() != Some(&part.lab)));
     let is_later =
@@ -129,7 +143,7 @@ fn with_later_parts(list: &str, later: &[Part], removed: &[&Part]) -> anyhow::Re
         first.decor_mut().set_prefix(header);
     }
 
-    // A table is written at its original position, unless it has none.
+    // Append the later parts. A table is written at its original position, unless it has none.
     for table in later_parts.iter_mut() {
         table.set_position(None);
     }

@@ -42,12 +42,15 @@ pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]);
     raftlab_cargo::output(&mut vendor).context("cannot copy the dependencies into the starter")?;
+
     for (path, lines) in
         [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)]
     {
         let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
         files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
     }
+
+    // Empty the crates that none of our platforms needs.
     let needed = needed_crates(starter)?;
     let entries = std::fs::read_dir(starter.root.join(kit_record::VENDOR_DIR))
         .context("cannot read vendor")?;

@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
 use mutants::regions::split_solutions;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Minimum length of a secret line. Shorter lines, such as `match self.role {`, occur by
@@ -34,57 +35,69 @@ const MUTANTS_DIR: &str = "grading/mutants/";
 /// # Errors
 /// Returns an error if a marker or the student file list is invalid.
 pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
-    let text = |path: &str| {
-        course.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default()
-    };
-    let list = StudentFiles::parse(&text(student_files::PATH))?;
-    let regions =
-        regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
-    let sources = course.keys().filter(|path| path.ends_with(".rs"));
-    let source_lines: BTreeSet<String> =
-        sources.flat_map(|path| long_lines(&text(path)).collect::<Vec<_>>()).collect();
-    // Each secret line with its origin.
-    let mut secrets: BTreeMap<String, String> = BTreeMap::new();
-    for path in course.keys().filter(|path| path.starts_with(MUTANTS_DIR)) {
-        let text = text(path);
-        let lines = long_lines(&text).filter(|line| !source_lines.contains(line));
-        secrets.extend(lines.map(|line| (line, path.clone())));
-    }
-    for (path, regions) in &regions {
-        let text = text(path);
-        for region in regions {
-            let lines = long_lines(region.body(&text));
-            secrets.extend(lines.map(|line| (line, solution_of(&region.function))));
-            let (_, blocks) = split_solutions(&text, &region.lab).unwrap_or_default();
-            let origin = format!("the solution to {}", region.lab);
-            secrets.extend(long_lines(&blocks).map(|line| (line, origin.clone())));
-        }
-    }
-    let solution = text(student_files::PYTHON_CORE);
-    for region in crate::python::regions(&solution)? {
-        let lines = long_lines(&solution[region.body]);
-        secrets.extend(lines.map(|line| (line, solution_of(region.function))));
-    }
-
-    let is_allowed = |path: &str, origin: &str| {
-        EQUIVALENT_FUNCTIONS
-            .iter()
-            .any(|(file, function)| *file == path && origin == solution_of(function))
-    };
+    let secrets = secret_lines(course)?;
     let mut leaks = Vec::new();
     for (path, bytes) in starter {
         for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-            if let Some(origin) =
-                secrets.get(line.trim()).filter(|origin| !is_allowed(path, origin))
+            let line = line.trim();
+            if let Some(origin) = secrets.get(line)
+                && !is_equivalent_code(path, origin)
             {
-                leaks.push(format!(
-                    "{path}:{number}: contains a line from {origin}: {}",
-                    line.trim()
-                ));
+                leaks.push(format!("{path}:{number}: contains a line from {origin}: {line}"));
             }
         }
     }
     Ok(leaks)
+}
+
+/// Returns each line that students must not get, with a description of its origin.
+fn secret_lines(course: &Files) -> anyhow::Result<BTreeMap<String, String>> {
+    let list = StudentFiles::parse(&text(course, student_files::PATH))?;
+    let regions =
+        regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
+    let mut secrets = BTreeMap::new();
+
+    // The lines of the mutants, except for those that they quote from the sources.
+    let mut source_lines = BTreeSet::new();
+    for path in course.keys().filter(|path| path.ends_with(".rs")) {
+        source_lines.extend(long_lines(&text(course, path)));
+    }
+    for path in course.keys().filter(|path| path.starts_with(MUTANTS_DIR)) {
+        let mutant = text(course, path);
+        let lines = long_lines(&mutant).filter(|line| !source_lines.contains(line));
+        secrets.extend(lines.map(|line| (line, path.clone())));
+    }
+
+    // The solution in Rust: the bodies of its regions, and its other blocks.
+    for (path, regions) in &regions {
+        let source = text(course, path);
+        for region in regions {
+            let lines = long_lines(region.body(&source));
+            secrets.extend(lines.map(|line| (line, solution_of(&region.function))));
+            let (_, blocks) = split_solutions(&source, &region.lab).unwrap_or_default();
+            let origin = format!("the solution to {}", region.lab);
+            secrets.extend(long_lines(&blocks).map(|line| (line, origin.clone())));
+        }
+    }
+
+    // The solution in Python.
+    let solution = text(course, student_files::PYTHON_CORE);
+    for region in crate::python::regions(&solution)? {
+        let lines = long_lines(&solution[region.body]);
+        secrets.extend(lines.map(|line| (line, solution_of(region.function))));
+    }
+    Ok(secrets)
+}
+
+/// Whether this file may share lines with this origin; see [`EQUIVALENT_FUNCTIONS`].
+fn is_equivalent_code(path: &str, origin: &str) -> bool {
+    EQUIVALENT_FUNCTIONS
+        .iter()
+        .any(|(file, function)| *file == path && origin == solution_of(function))
+}
+
+fn text<'a>(files: &'a Files, path: &str) -> Cow<'a, str> {
+    files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default()
 }
 
 fn solution_of(function: &str) -> String {

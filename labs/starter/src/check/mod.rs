@@ -39,14 +39,14 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(&course, &list)?;
 
     let seeds = arguments.seeds.get();
-    if arguments.style == Style::Open {
-        open::check(&course, &list, &mut tree, seeds)?;
-    } else if arguments.style == Style::Python {
-        python::check(&course, &list, &mut tree, seeds)?;
-    } else {
-        report(|| check_files(&course, &list))?;
-        check_warnings_after_each_part(&list, &mut tree)?;
-        check_scenarios_after_each_part(&list, &mut tree, seeds)?;
+    match arguments.style {
+        Style::Open => open::check(&course, &list, &mut tree, seeds)?,
+        Style::Python => python::check(&course, &list, &mut tree, seeds)?,
+        Style::Guided => {
+            report(|| check_files(&course, &list))?;
+            check_warnings_after_each_part(&list, &mut tree)?;
+            check_scenarios_after_each_part(&list, &mut tree, seeds)?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -55,12 +55,12 @@ fn check_warnings_after_each_part(
     list: &StudentFiles,
     tree: &mut Tree<'_>,
 ) -> Result<(), CliError> {
-    let mut unaffected_packages = Vec::new();
-    for count in 0..=list.parts.len() {
-        report(|| check_warnings(tree, list.parts.split_at(count), &unaffected_packages))?;
-        if count == 0 {
-            unaffected_packages = dependents_without_student_files(tree, list)?;
-        }
+    // Check all packages with stubs only. After that, skip those that a solution cannot affect.
+    report(|| check_warnings(tree, &[], &list.parts, &[]))?;
+    let unaffected_packages = dependents_without_student_files(tree, list)?;
+    for count in 1..=list.parts.len() {
+        let (solved_parts, unsolved_parts) = list.parts.split_at(count);
+        report(|| check_warnings(tree, solved_parts, unsolved_parts, &unaffected_packages))?;
     }
     Ok(())
 }
@@ -111,19 +111,11 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
     let course_files = labs::kit_files::read(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
-    let interface_of = |files: &Files, path: &str| {
-        let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        // Students design what the blocks of solution code contain.
-        let mut text = text.into_owned();
-        for part in &list.parts {
-            text = crate::without_solution(&text, &part.lab);
-        }
-        signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
-    };
+
     let mut count = 0;
     for path in list.files() {
-        let reference = interface_of(&course_files, path)?;
-        let stubs = interface_of(&starter, path)?;
+        let reference = interface_of(&course_files, path, list)?;
+        let stubs = interface_of(&starter, path, list)?;
         let mut mismatches = signatures::missing(&reference, &stubs);
         mismatches.extend(signatures::missing(&stubs, &reference));
         if let Some(first) = mismatches.first() {
@@ -140,19 +132,35 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
     ))
 }
 
+/// Returns the signatures in a student's file, except for those in blocks of solution code, which
+/// students design themselves.
+fn interface_of(
+    files: &Files,
+    path: &str,
+    list: &StudentFiles,
+) -> anyhow::Result<signatures::Interface> {
+    let bytes = files.get(path).map(Vec::as_slice).unwrap_or_default();
+    let mut text = String::from_utf8_lossy(bytes).into_owned();
+    for part in &list.parts {
+        text = crate::without_solution(&text, &part.lab);
+    }
+    signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
+}
+
 /// Checks that the tree compiles without warnings when these parts are solved and only the next
 /// part is added. If no part is solved, all parts are included. Skips the unaffected packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
-    (solved_parts, unsolved_parts): (&[Part], &[Part]),
+    solved_parts: &[Part],
+    unsolved_parts: &[Part],
     unaffected_packages: &[String],
 ) -> Result<String, CliError> {
-    let last = solved_parts.last().map(|part| part.lab.as_str());
-    let last_part = unsolved_parts.first().filter(|_| last.is_some()).map(|part| part.lab.as_str());
-    let handout = Handout { through: last_part, solved: last, ..Handout::default() };
-    tree.write(&handout)?;
+    let solved = solved_parts.last().map(|part| part.lab.as_str());
+    let next = unsolved_parts.first().map(|part| part.lab.as_str());
+    let through = if solved.is_some() { next } else { None };
+    tree.write(&Handout { through, solved, ..Handout::default() })?;
     check_compiles(tree, unaffected_packages)?;
-    Ok(match (last, last_part) {
+    Ok(match (solved, next) {
         (None, _) => "stubs only: no warnings".to_owned(),
         (Some(last), Some(next)) => format!("{last} solved, {next} included: no warnings"),
         (Some(last), None) => format!("{last} solved: no warnings"),
@@ -166,33 +174,33 @@ fn dependents_without_student_files(
     list: &StudentFiles,
 ) -> Result<Vec<String>, CliError> {
     let packages = cargo::metadata(tree.workspace().cargo(), &["--no-deps"])?.packages;
-    let name_of = |package: &Package| package.name.clone();
-    let has_student_files = |package: &&Package| {
-        let folder = package
-            .manifest_path
-            .parent()
-            .and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
-        folder.is_some_and(|folder| {
-            list.files().iter().any(|file| Path::new(file).starts_with(folder.join("src")))
-        })
-    };
-    let student_packages: BTreeSet<String> =
-        packages.iter().filter(has_student_files).map(name_of).collect();
-    let mut affected_packages = student_packages.clone();
-    loop {
-        let is_dependent = |package: &&Package| {
-            package
-                .dependencies
-                .iter()
-                .any(|dependency| affected_packages.contains(&dependency.name))
-        };
-        let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name_of).collect();
-        let before = affected_packages.len();
-        affected_packages.extend(dependents);
-        if affected_packages.len() == before {
-            return Ok(affected_packages.difference(&student_packages).cloned().collect());
+    let mut student_packages = BTreeSet::new();
+    for package in &packages {
+        if has_student_files(package, &tree.workspace().root, list) {
+            student_packages.insert(package.name.clone());
         }
     }
+
+    // Add the packages that depend on these, directly or indirectly, until none is left.
+    let mut dependents = student_packages.clone();
+    loop {
+        let count = dependents.len();
+        for package in &packages {
+            if package.dependencies.iter().any(|dependency| dependents.contains(&dependency.name)) {
+                dependents.insert(package.name.clone());
+            }
+        }
+        if dependents.len() == count {
+            return Ok(dependents.difference(&student_packages).cloned().collect());
+        }
+    }
+}
+
+/// Whether a package of the workspace at `root` contains students' files.
+fn has_student_files(package: &Package, root: &Path, list: &StudentFiles) -> bool {
+    let Ok(manifest) = package.manifest_path.strip_prefix(root) else { return false };
+    let sources = manifest.with_file_name("src");
+    list.files().iter().any(|file| Path::new(file).starts_with(&sources))
 }
 
 /// Checks that the starter in the tree is formatted and compiles without warnings, except for the
@@ -218,9 +226,11 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
         .filter(|diagnostic| diagnostic.level == "warning" || diagnostic.level.starts_with("error"))
         .map(|diagnostic| diagnostic.rendered)
         .collect();
+    // Add cargo's own warnings, which are not among the compiler's messages.
     let stderr = String::from_utf8_lossy(&output.stderr);
     let warnings = stderr.lines().filter(|line| line.starts_with("warning: "));
     problems.extend(warnings.map(|line| format!("{line}\n")));
+
     if output.status.success() && problems.is_empty() {
         return Ok(());
     }
@@ -244,6 +254,8 @@ fn check_scenarios(
     if let Some(next) = unsolved_parts.first() {
         check_no_free_points(program, unsolved_parts, next)?;
     }
+
+    // If no part is solved, the stubs of all parts must fail.
     let Some(last) = solved_parts.last() else {
         let mut counts = Vec::new();
         for part in unsolved_parts {
@@ -255,8 +267,9 @@ fn check_scenarios(
             "stubs: scored scenarios fail with the line `not implemented: …`: {counts}"
         ));
     };
-    // Earlier parts passed while this one consisted of stubs, so they never call it and need not
-    // run again.
+
+    // Otherwise, the last solved part must pass, and the next one must fail. Earlier parts passed
+    // while the last consisted of stubs, so they never call it and need not run again.
     let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved_parts, seeds)?;
     let next = match unsolved_parts.first() {
         Some(part) => {

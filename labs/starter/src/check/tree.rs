@@ -47,10 +47,11 @@ impl<'a> Tree<'a> {
     /// Writes the starter to the directory.
     pub(super) fn write(&mut self, handout: &Handout<'_>) -> Result<(), CliError> {
         let mut files = generate(&self.course.root, handout).map_err(CliError::usage)?;
-        // The harness includes the list of students' files as a string. With a different list in
-        // each starter, the harness and everything that depends on it would be rebuilt.
-        let list = self.course_files.get_key_value(student_files::PATH);
-        files.extend(list.map(|(path, bytes)| (path.clone(), bytes.clone())));
+        // Use the course's list of students' files in every starter. The harness includes it as a
+        // string, so a different one would rebuild the harness and everything that depends on it.
+        if let Some(list) = self.course_files.get(student_files::PATH) {
+            files.insert(student_files::PATH.to_owned(), list.clone());
+        }
         self.write_files(&files)
     }
 

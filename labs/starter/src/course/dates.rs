@@ -95,10 +95,16 @@ struct Fields<'a> {
     abbreviation: Option<&'a str>,
 }
 
+/// Sets a field. A text that gives the same field twice is invalid.
 fn set<T>(field: &mut Option<T>, value: T) -> Result<(), DateError> {
-    field.replace(value).map_or(Ok(()), |_| Err(DateError::Invalid))
+    if field.is_some() {
+        return Err(DateError::Invalid);
+    }
+    *field = Some(value);
+    Ok(())
 }
 
+/// Returns the index of the month or weekday whose name starts with `word`, of at least 3 letters.
 fn position(names: &[[&str; 2]], word: &str) -> Option<usize> {
     names
         .iter()
@@ -117,7 +123,7 @@ pub enum Order {
 impl Order {
     /// Returns the order that some of a table's dates show, unless others contradict it.
     pub fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
-        // Dots always mean that the day comes first, which says nothing about dates with slashes.
+        // Look only at dates with slashes or hyphens. With dots, the day always comes first.
         let words = cells.flat_map(|cell| {
             cell.split(|character: char| !matches!(character, '0'..='9' | '/' | '-'))
         });
@@ -126,38 +132,54 @@ impl Order {
             [1..=12, 13..=31, 1000..=9999] => Some(Order::MonthFirst),
             _ => None,
         });
-        orders.next().filter(|first| orders.all(|order| order == *first))
+        let first = orders.next()?;
+        if orders.all(|order| order == first) { Some(first) } else { None }
     }
 }
 
-/// Splits a date into its numbers. Spreadsheets save a year as two digits, at the end; with
-/// hyphens, it could also be first.
+/// Splits a date into its three numbers.
 fn date_numbers(word: &str) -> Option<[i16; 3]> {
     let texts: [&str; 3] = Vec::from_iter(word.split(['-', '.', '/'])).try_into().ok()?;
     let [first, second, last] = texts.map(|text| text.parse::<i16>().ok());
-    let has_short_year =
-        texts[0].len() <= 2 && texts[2].len() == 2 && !word.contains('-') && last? >= 20;
-    Some([first?, second?, last? + if has_short_year { 2000 } else { 0 }])
+    let mut last = last?;
+
+    // Expand a year that a spreadsheet has saved as two digits, at the end. A date with hyphens is
+    // left alone, because its year could also be first.
+    if texts[0].len() <= 2 && texts[2].len() == 2 && !word.contains('-') && last >= 20 {
+        last += 2000;
+    }
+    Some([first?, second?, last])
 }
 
 /// Parses `2026-10-01`, `1.10.2026`, or `10/31/2026` if its order is clear.
 fn numeric_date(word: &str, order: Option<Order>) -> Result<Date, DateError> {
-    match (date_numbers(word).ok_or(DateError::Invalid)?, order) {
-        ([year @ 1000..=9999, month, day], _) => date(year, month, day),
-        ([_, _, year], _) if year < 1000 => Err(DateError::Invalid),
-        ([day, month, year], _) if word.contains('.') || day > 12 || day == month => {
-            date(year, month, day)
-        }
-        ([month, day, year], _) if day > 12 => date(year, month, day),
-        ([month, day, year], Some(Order::MonthFirst))
-        | ([day, month, year], Some(Order::DayFirst)) => date(year, month, day),
-        (_, None) => Err(DateError::AmbiguousOrder),
+    let [first, second, last] = date_numbers(word).ok_or(DateError::Invalid)?;
+    if (1000..=9999).contains(&first) {
+        return date(first, second, last);
+    }
+    if last < 1000 {
+        return Err(DateError::Invalid);
+    }
+
+    // The year is last. Use the given order only if the date itself does not show one.
+    let order = if word.contains('.') || first > 12 || first == second {
+        Order::DayFirst
+    } else if second > 12 {
+        Order::MonthFirst
+    } else {
+        order.ok_or(DateError::AmbiguousOrder)?
+    };
+    match order {
+        Order::DayFirst => date(last, second, first),
+        Order::MonthFirst => date(last, first, second),
     }
 }
 
 fn date(year: i16, month: i16, day: i16) -> Result<Date, DateError> {
-    let try_build = || Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok();
-    try_build().ok_or(DateError::Invalid)
+    let (Ok(month), Ok(day)) = (i8::try_from(month), i8::try_from(day)) else {
+        return Err(DateError::Invalid);
+    };
+    Date::new(year, month, day).map_err(|_| DateError::Invalid)
 }
 
 /// Parses `+02:00`, `-0700` or `+2`.
@@ -175,6 +197,7 @@ fn offset(word: &str) -> Option<Offset> {
 }
 
 impl<'a> Fields<'a> {
+    /// Adds a word to the field that its form suggests.
     fn add(&mut self, word: &'a str) -> Result<(), DateError> {
         let lower = word.trim_end_matches('.').to_lowercase();
         if !word.starts_with(|ch: char| ch.is_ascii_digit()) {
@@ -234,6 +257,7 @@ impl<'a> Fields<'a> {
         }
     }
 
+    /// Returns the numeric date, or the one given by a month and two numbers. Checks the weekday.
     fn date(&self) -> Result<Date, DateError> {
         let date = match (self.date, self.month, &self.numbers[..]) {
             (Some(date), None, []) => date,
@@ -254,11 +278,13 @@ impl<'a> Fields<'a> {
         self.abbreviation.map(|word| DateError::UnknownWord(word.to_owned()))
     }
 
+    /// Parses a time of day, which is on the 12-hour clock if the text has `am` or `pm`.
     fn time(&self, clock: &str) -> Option<Time> {
         let (hour, rest) = clock.split_once(':')?;
         let hour = match (hour.parse::<u8>().ok()?, self.is_afternoon) {
             (hour, None) => hour,
-            (hour @ 1..=12, Some(is_afternoon)) => hour % 12 + 12 * u8::from(is_afternoon),
+            (hour @ 1..=12, Some(false)) => hour % 12,
+            (hour @ 1..=12, Some(true)) => hour % 12 + 12,
             _ => return None,
         };
         format!("{hour:02}:{rest}").parse().ok()
@@ -294,6 +320,7 @@ pub fn parse_cell(
         };
     };
 
+    // Interpret the time with its offset, or else in its zone, or else in the course's.
     let local = date.to_datetime(fields.time(clock).ok_or(DateError::Invalid)?);
     let zone = fields.zone.as_ref().unwrap_or(course_zone);
     let written_zone = match fields.offset {

@@ -59,29 +59,30 @@ impl FromStr for LateRule {
         if text.trim().eq_ignore_ascii_case("not accepted") {
             return Ok(LateRule::NOT_ACCEPTED);
         }
-        let parse_percent = |text: &str| {
-            let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
-            (0.0..=100.0).contains(&number).then_some(number)
-        };
-        let parse = || {
-            let lower = text.to_lowercase();
-            let (percent_per_day, min_percent) =
-                lower.split_once(',').unwrap_or((&lower, "at least 0%"));
-            let percent_per_day = ["a day", "per day", "/day", "/ day"]
-                .iter()
-                .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;
-            Some(LateRule {
-                percent_per_day: parse_percent(percent_per_day)?,
-                min_percent: parse_percent(min_percent.trim().strip_prefix("at least")?)?,
-            })
-        };
-        parse().with_context(|| {
+        parse_penalty(&text.to_lowercase()).with_context(|| {
             format!(
                 "invalid late rule `{text}`; expected `10% a day`, `10% a day, at least 50%` or \
                  `not accepted`"
             )
         })
     }
+}
+
+/// Parses `10% a day` or `10% a day, at least 50%`, in lower case.
+fn parse_penalty(text: &str) -> Option<LateRule> {
+    let (penalty, minimum) = text.split_once(',').unwrap_or((text, "at least 0%"));
+    let units = ["a day", "per day", "/day", "/ day"];
+    let per_day = units.iter().find_map(|unit| penalty.trim().strip_suffix(unit))?;
+    Some(LateRule {
+        percent_per_day: parse_percent(per_day)?,
+        min_percent: parse_percent(minimum.trim().strip_prefix("at least")?)?,
+    })
+}
+
+/// Parses a percentage from `0%` to `100%`.
+pub(super) fn parse_percent(text: &str) -> Option<f64> {
+    let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok();
+    number.filter(|number| (0.0..=100.0).contains(number))
 }
 
 impl TryFrom<String> for LateRule {

@@ -64,6 +64,12 @@ pub(super) enum Source {
     Rubric,
 }
 
+/// An entry of `[points]`, and its position.
+struct PointsEntry {
+    points: f64,
+    span: Span,
+}
+
 /// The rules that have been read so far.
 pub(super) struct Reader<'a> {
     pub(super) rubric: Rubric,
@@ -72,7 +78,7 @@ pub(super) struct Reader<'a> {
     /// The tests that the course grades.
     graded: Vec<Listed>,
     /// The entries of `[points]`, by lab, part or test.
-    points: BTreeMap<String, (f64, Span)>,
+    points: BTreeMap<String, PointsEntry>,
     /// The settings of the current file that have no effect.
     ineffective: Vec<SettingError>,
 }
@@ -108,11 +114,13 @@ impl<'a> Reader<'a> {
     }
 
     fn read_settings(&mut self, table: &Table, source: Source) -> ParseResult<()> {
-        // The positions are those in an earlier file.
-        for (_, span) in self.points.values_mut() {
-            *span = table.get("points").or(table.get("dropped")).and_then(Item::span);
+        // Entries from an earlier file have no position in this one. Report errors about them at
+        // the setting that can cause these.
+        for entry in self.points.values_mut() {
+            entry.span = table.get("points").or(table.get("dropped")).and_then(Item::span);
         }
-        // The time zone applies to all deadlines, wherever it is in the file.
+
+        // Read the time zone first. It applies to all deadlines, wherever it is in the file.
         if let Some(item) = table.get("zone") {
             self.rubric.zone = Some(values::parse_zone(item)?);
         }
@@ -169,19 +177,26 @@ impl<'a> Reader<'a> {
     fn unknown_setting(&self, key: &str, item: &Item, span: Span) -> SettingError {
         if COURSE_SETTINGS.contains(&key) {
             let message = format!("`{key}` also changes the starter, so it belongs in {PATH}");
-            return SettingError(span, message);
+            return SettingError { span, message };
         }
-        let table = if LIMITS.contains(&key) {
-            "limits"
-        } else if !self.known.iter().any(|test| is_named(test, key)) {
+
+        // The name of a limit, a lab, a part or a test is only in the wrong place.
+        let is_limit = LIMITS.contains(&key);
+        if !is_limit && !self.known.iter().any(|test| is_named(test, key)) {
             let names = SETTINGS.iter().chain(&COURSE_SETTINGS).map(|name| (*name).to_owned());
             return unknown_name("setting", key, &Vec::from_iter(names), span);
+        }
+        let table = if is_limit {
+            "limits"
         } else if item.is_datetime() {
             "deadline"
         } else {
             "points"
         };
-        SettingError(span, format!("`{key}` must be in a table: write `[{table}]` above it"))
+        SettingError {
+            span,
+            message: format!("`{key}` must be in a table: write `[{table}]` above it"),
+        }
     }
 
     /// Reads one deadline for all parts, or the `[deadline]` table.
@@ -193,7 +208,7 @@ impl<'a> Reader<'a> {
             return Ok(());
         }
 
-        // A part's own deadline takes precedence over its lab's.
+        // Read the labs first, so that a part's own deadline overwrites its lab's.
         let mut entries = entries(item, "deadline", "lab2b = 2026-10-01T23:59:00")?;
         entries.sort_by_key(|(name, _)| parts.contains(&fuzzy_key(name)));
         for (name, item) in entries {
@@ -249,7 +264,7 @@ impl<'a> Reader<'a> {
             if let Some(test) = tests.first() {
                 let is_test = !is_part_or_lab(&test.part, name);
                 let name = if is_test { test.name.clone() } else { fuzzy_key(name) };
-                self.points.insert(name, (points, item.span()));
+                self.points.insert(name, PointsEntry { points, span: item.span() });
             }
         }
         Ok(())
@@ -261,32 +276,36 @@ impl<'a> Reader<'a> {
         rubric.points = rubric.dropped.iter().map(|name| (name.clone(), 0.0)).collect();
         rubric.deductions.clear();
 
+        // Set the points of single tests, and collect the entries for labs and parts.
         let mut groups = Vec::new();
-        for (name, (points, span)) in &self.points {
+        for (name, entry) in &self.points {
             if !self.graded.iter().any(|test| test.name == *name) {
-                groups.push((name, *points, span));
+                groups.push((name, entry));
             } else if rubric.dropped.contains(name) {
                 let message = format!("the points of {name} have no effect, because it is dropped");
-                self.ineffective.push(SettingError(span.clone(), message));
+                self.ineffective.push(SettingError { span: entry.span.clone(), message });
             } else {
-                rubric.points.insert(name.clone(), *points);
+                rubric.points.insert(name.clone(), entry.points);
             }
         }
 
-        groups.sort_by_key(|(name, ..)| lab(name) == *name);
-        for (name, points, span) in groups {
+        // Distribute what is left of each part's points, and then of each lab's, among the tests
+        // that have none yet.
+        groups.sort_by_key(|(name, _)| lab(name) == *name);
+        for (name, entry) in groups {
+            let points = entry.points;
             let tests = self.graded.iter().filter(|test| is_part_or_lab(&test.part, name));
             let (explicit, others): (Vec<&Listed>, Vec<&Listed>) =
                 tests.partition(|test| rubric.points.contains_key(&test.name));
             let assigned: f64 = explicit.iter().map(|test| rubric.points_for(test)).sum();
-            // Shares of a part are hundredths, whose sum is not exact.
+            // Round to hundredths, because the floating-point sum of the shares is not exact.
             let assigned = (assigned * 100.0).round() / 100.0;
             if assigned > points || (others.is_empty() && assigned < points) {
                 let message = format!(
                     "{name} is worth {points} points, but its tests add up to {assigned}. Change \
                      one of them"
                 );
-                return Err(SettingError(span.clone(), message));
+                return Err(SettingError { span: entry.span.clone(), message });
             }
             rubric.deductions.extend(scale_deductions(points - assigned, &others));
             rubric.points.extend(distribute_points(points - assigned, &others));
@@ -296,20 +315,20 @@ impl<'a> Reader<'a> {
 
     /// Returns the graded tests of a lab or a part, or the test with this name.
     fn graded_tests(&mut self, name: &str, span: Span) -> ParseResult<Vec<Listed>> {
-        let known = self.known.iter().filter(|test| is_named(test, name));
-        let Some(example) = known.clone().next() else {
+        let known: Vec<&Listed> = self.known.iter().filter(|test| is_named(test, name)).collect();
+        let Some(example) = known.first() else {
             let tests = self.graded.iter().map(|test| test.name.clone());
             let names: Vec<String> = parts_of(&self.graded).into_iter().chain(tests).collect();
             return Err(unknown_name("part or test", name, &names, span));
         };
         let parts = parts_of(&self.graded);
-        if !known.clone().any(|test| parts.contains(&test.part)) {
+        if !known.iter().any(|test| parts.contains(&test.part)) {
             let message = format!(
                 "`{name}` has no effect, because the course does not include {}. Remove it, or add \
                  the part to `parts` in {PATH}",
                 example.part
             );
-            self.ineffective.push(SettingError(span, message));
+            self.ineffective.push(SettingError { span, message });
         }
         Ok(self.graded.iter().filter(|test| is_named(test, name)).cloned().collect())
     }
@@ -341,7 +360,7 @@ fn entries<'a>(
 
 /// Returns why a setting changes nothing, and what to do, as the end of a sentence.
 fn why_ineffective(rubric: &Rubric, key: &str) -> Option<&'static str> {
-    let is_late_rule = ["grace", "late", "late-days", "late-days-per-deadline", "last-day"];
+    let late_settings = ["grace", "late", "late-days", "late-days-per-deadline", "last-day"];
     let is_free = rubric.late.is_none_or(|rule| rule.percent_per_day == 0.0);
     let is_refused = rubric.late == Some(LateRule::NOT_ACCEPTED) && rubric.late_days.is_none();
     match key {
@@ -356,7 +375,7 @@ fn why_ineffective(rubric: &Rubric, key: &str) -> Option<&'static str> {
         "last-day" if is_before_all_deadlines(rubric) => {
             Some("as a last day, because it is before all deadlines. Check the date")
         }
-        _ if is_late_rule.contains(&key) && rubric.deadlines.is_empty() => {
+        _ if late_settings.contains(&key) && rubric.deadlines.is_empty() => {
             Some("without a deadline. Add one, such as `deadline = 2026-10-01T23:59:00`")
         }
         _ => None,

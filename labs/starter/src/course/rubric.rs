@@ -34,7 +34,8 @@ use scenario::line::Listed;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tests may have been renamed since a rubric was stored.
+/// Reads points by test, under the current names. Tests may have been renamed since a rubric was
+/// stored.
 fn current_points<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, f64>, D::Error> {
@@ -178,13 +179,17 @@ pub(super) fn scale_deductions(points: f64, tests: &[&Listed]) -> Vec<(String, f
 pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
     let total: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();
-    let mut cumulative_points = 0;
-    let hundredths_for =
-        |count: u32| (hundredths * f64::from(count) / f64::from(total.max(1))).round();
-    let share_of = |test: &&Listed| {
-        let from = hundredths_for(cumulative_points);
-        cumulative_points += test.points;
-        (test.name.clone(), (hundredths_for(cumulative_points) - from) / 100.0)
-    };
-    tests.iter().map(share_of).collect()
+
+    // Round the running total instead of each share, so that rounding errors do not add up.
+    let mut shares = Vec::new();
+    let mut default_points_so_far = 0;
+    let mut hundredths_so_far = 0.0;
+    for test in tests {
+        default_points_so_far += test.points;
+        let running_total =
+            (hundredths * f64::from(default_points_so_far) / f64::from(total.max(1))).round();
+        shares.push((test.name.clone(), (running_total - hundredths_so_far) / 100.0));
+        hundredths_so_far = running_total;
+    }
+    shares
 }

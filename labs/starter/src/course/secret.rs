@@ -39,7 +39,7 @@ pub fn load(root: &Path, list: &StudentFiles) -> anyhow::Result<Vec<SecretTest>>
     for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read {DIR}"))? {
         let entry = entry.with_context(|| format!("cannot read {DIR}"))?;
         let file = entry.file_name().to_string_lossy().into_owned();
-        // Notes, and what editors and file managers leave behind.
+        // Skip notes, and what editors and file managers leave behind.
         if file.starts_with('.') || file.ends_with('~') || file.to_lowercase().ends_with(".md") {
             continue;
         }
@@ -52,6 +52,7 @@ pub fn load(root: &Path, list: &StudentFiles) -> anyhow::Result<Vec<SecretTest>>
     Ok(tests)
 }
 
+/// Reads one test. Its name must differ from the `taken_names`.
 fn read(
     path: &Path,
     file: &str,
@@ -65,16 +66,20 @@ fn read(
         _ => bail!("expected a file that ends in .script or .rs. Rename it, or move it elsewhere"),
     };
     let is_identifier = name.chars().all(|ch| ch.is_ascii_alphanumeric() || ch == '_');
-    let Some((part, _)) = name.split_once('_').filter(|_| is_identifier) else {
-        bail!("expected a part and a name in ASCII, such as lab2a_old_vote.script. Rename it");
+    let part = match name.split_once('_') {
+        Some((part, _)) if is_identifier => part,
+        _ => bail!("expected a part and a name in ASCII, such as lab2a_old_vote.script. Rename it"),
     };
+
+    // The part must exist, and support this kind of test.
     list.position(part)?;
     ensure!(!taken_names.iter().any(|taken| taken == name), "{name} already exists. Rename it");
     ensure!(list.project_of(part).is_none(), "{part} is a project, which cannot have secret tests");
     let is_raft = list.needs_only_raft(part);
     ensure!(is_raft || !is_script, "scripts only test labs 2 and 4. Write a scenario for {part}");
 
-    let text = read_file(path)?.0.replace("\r\n", "\n").replace('\r', "\n");
+    let (text, _) = read_file(path)?;
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let listed = Listed {
         name: name.to_owned(),
         part: part.to_owned(),

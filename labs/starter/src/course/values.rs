@@ -1,6 +1,7 @@
 //! Parses a file of settings, and its single values. Errors give the line and a suggested fix.
 
 use super::dates::{self, DateError, ParsedDate};
+use super::late_rule::parse_percent;
 use super::{LastDay, Rubric};
 use anyhow::anyhow;
 use jiff::tz::TimeZone;
@@ -13,15 +14,18 @@ use toml_edit::{Document, Item};
 pub(super) type Span = Option<Range<usize>>;
 
 /// An error, with its position in the text.
-pub(super) struct SettingError(pub(super) Span, pub(super) String);
+pub(super) struct SettingError {
+    pub(super) span: Span,
+    pub(super) message: String,
+}
 
 pub(super) type ParseResult<T> = Result<T, SettingError>;
 
 impl SettingError {
     /// Returns the message, after the number of its line in `text`.
     pub(super) fn in_text(self, text: &str) -> anyhow::Error {
-        let before = self.0.and_then(|span| text.get(..span.start)).unwrap_or_default();
-        anyhow!("line {}: {}", 1 + before.matches('\n').count(), self.1)
+        let before = self.span.and_then(|span| text.get(..span.start)).unwrap_or_default();
+        anyhow!("line {}: {}", 1 + before.matches('\n').count(), self.message)
     }
 }
 
@@ -34,7 +38,7 @@ pub(super) fn parse_document(text: &str) -> anyhow::Result<Document<String>> {
             "invalid TOML ({cause}). Write each setting and each table once, in the form `seeds = \
              100` or `late = \"10% a day\"`"
         );
-        SettingError(error.span(), message).in_text(&text)
+        SettingError { span: error.span(), message }.in_text(&text)
     })
 }
 
@@ -101,7 +105,7 @@ fn date_text(item: &Item) -> Option<String> {
 }
 
 pub(super) fn invalid_value(item: &Item, reason: &str) -> SettingError {
-    SettingError(item.span(), reason.to_owned())
+    SettingError { span: item.span(), message: reason.to_owned() }
 }
 
 pub(super) fn unknown_name(
@@ -112,12 +116,14 @@ pub(super) fn unknown_name(
 ) -> SettingError {
     const MAX_LISTED: usize = 25;
     let suggestions = suggest::nearest(name, known_names);
-    let hint = match (suggestions.is_empty(), known_names.len() > MAX_LISTED) {
-        (false, _) => format!("did you mean {}?", suggestions.join(" or ")),
-        (true, false) => format!("expected one of {}", known_names.join(", ")),
-        (true, true) => "the handouts in labs/book/src list all tests".to_owned(),
+    let hint = if !suggestions.is_empty() {
+        format!("did you mean {}?", suggestions.join(" or "))
+    } else if known_names.len() <= MAX_LISTED {
+        format!("expected one of {}", known_names.join(", "))
+    } else {
+        "the handouts in labs/book/src list all tests".to_owned()
     };
-    SettingError(span, format!("unknown {kind} `{name}`; {hint}"))
+    SettingError { span, message: format!("unknown {kind} `{name}`; {hint}") }
 }
 
 pub(super) fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResult<u64> {
@@ -134,9 +140,7 @@ pub(super) fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResu
 
 /// Parses a percentage, for example `50%`.
 pub(super) fn parse_percentage(item: &Item) -> ParseResult<f64> {
-    let percent =
-        item.as_str().and_then(|text| text.trim().strip_suffix('%')?.trim().parse::<f64>().ok());
-    let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
+    let percent = item.as_str().and_then(parse_percent);
     let expected = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or \
                     `\"100%\"` for no limit";
     percent.map(|percent| percent / 100.0).ok_or_else(|| invalid_value(item, expected))
