@@ -34,8 +34,11 @@ impl Default for ColumnOptions {
 
 /// The width of the marker, the time and the space after them.
 const MARGIN: usize = 10;
-/// The minimum width of a column.
+/// The limits of a column's width.
 const MIN_COLUMN_WIDTH: usize = 8;
+const MAX_COLUMN_WIDTH: usize = 60;
+/// A note starts to the left of its cell if it would otherwise be narrower than this.
+const MIN_NOTE_WIDTH: usize = 24;
 
 /// Formats records as columns of text, in the given order.
 pub fn columns(records: &[&Record], options: &ColumnOptions) -> String {
@@ -104,7 +107,7 @@ impl<'a> Table<'a> {
         let available_width = options.width.saturating_sub(MARGIN) / nodes.len().max(1);
         Table {
             options,
-            cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60),
+            cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, MAX_COLUMN_WIDTH),
             nodes,
             clients: false,
             margin: Margin::Seconds,
@@ -188,11 +191,12 @@ impl<'a> Table<'a> {
 
     /// Writes a note below its cell, using the space to the right of it.
     fn note(&self, indent: usize, note: &str, out: &mut String) {
-        let right_edge = self.options.width.saturating_sub(2);
-        let indent = indent.min(right_edge.saturating_sub(24)).max(MARGIN.min(right_edge));
-        for (index, part) in
-            wrap(note, right_edge.saturating_sub(indent).max(MIN_COLUMN_WIDTH)).iter().enumerate()
-        {
+        let right_edge = self.options.width.saturating_sub("^ ".len());
+        let max_indent = right_edge.saturating_sub(MIN_NOTE_WIDTH);
+        let indent = indent.min(max_indent).max(MARGIN.min(right_edge));
+        let width = right_edge.saturating_sub(indent).max(MIN_COLUMN_WIDTH);
+
+        for (index, part) in wrap(note, width).iter().enumerate() {
             let marker = if index == 0 { "^ " } else { "  " };
             let part = if self.options.color { part.bold().to_string() } else { part.clone() };
             push_line(out, &format!(">{:w$}{marker}{part}", "", w = indent.saturating_sub(1)));

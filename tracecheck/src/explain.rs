@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};
 
+/// A paragraph gets at least this many characters per line, however narrow the terminal is.
+const MIN_TEXT_WIDTH: usize = 20;
+
 /// Explains a violation in lines of at most 80 columns, without colours. `records` looks up a
 /// record by its stamp; a witness whose record is unavailable is listed by its stamp alone.
 pub fn explain_violation<'a>(
@@ -35,25 +38,19 @@ pub(crate) fn explain_with_margin<'a>(
     margin: Margin,
 ) -> String {
     let mut out = String::new();
-    let mut push_paragraph = |head: &str, text: &str| {
-        let width = options.width.saturating_sub(head.chars().count() + 1).max(20);
-        for (index, line) in wrap(text, width).iter().enumerate() {
-            let prefix =
-                if index == 0 { head.to_owned() } else { " ".repeat(head.chars().count()) };
-            let prefix = if options.color { prefix.bold().to_string() } else { prefix };
-            let _ = writeln!(out, "{prefix} {line}");
-        }
-    };
-    push_paragraph(v.rule.id, &v.sentence);
-    push_paragraph("  rule:    ", v.rule.sentence);
+    push_paragraph(&mut out, v.rule.id, &v.sentence, options);
+    push_paragraph(&mut out, "  rule:    ", v.rule.sentence, options);
     // A project's rule has no source, and what it adds is a hint about the rule itself.
     let is_custom = v.rule.source.is_empty();
     if !is_custom {
-        push_paragraph("  source:  ", v.rule.source);
+        push_paragraph(&mut out, "  source:  ", v.rule.source, options);
     }
     if let Some(expected) = &v.expected {
-        push_paragraph(if is_custom { "  hint:    " } else { "  expected:" }, expected);
+        let head = if is_custom { "  hint:    " } else { "  expected:" };
+        push_paragraph(&mut out, head, expected, options);
     }
+
+    // Show the witnesses whose records are available as columns, and list the others.
     let witnesses: Vec<&Record> =
         v.witnesses.iter().filter_map(|witness| records(witness.at)).collect();
     if !witnesses.is_empty() {
@@ -67,4 +64,15 @@ pub(crate) fn explain_with_margin<'a>(
         let _ = writeln!(out, "  {}: {}", witness.at, witness.note);
     }
     out
+}
+
+/// Appends wrapped text. The first line starts with `head`, and the others are indented to match.
+fn push_paragraph(out: &mut String, head: &str, text: &str, options: &ColumnOptions) {
+    let indent = head.chars().count();
+    let width = options.width.saturating_sub(indent + 1).max(MIN_TEXT_WIDTH);
+    for (index, line) in wrap(text, width).iter().enumerate() {
+        let prefix = if index == 0 { head.to_owned() } else { " ".repeat(indent) };
+        let prefix = if options.color { prefix.bold().to_string() } else { prefix };
+        let _ = writeln!(out, "{prefix} {line}");
+    }
 }

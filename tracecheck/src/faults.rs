@@ -14,6 +14,7 @@ const MAX_FAULTS: usize = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
+    /// A crash after which the server never returns.
     Gone,
     Crash,
     /// A real process cannot record its crash.
@@ -37,35 +38,24 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
     if !records.iter().any(|record| matches!(record.event, Event::NodeStart {})) {
         return None;
     }
-    let mut order = Order::new();
-    let mut times = Vec::new();
-    for record in records {
-        order.admit(record.at, record.cause);
-        if witnesses.iter().any(|witness| witness.at == record.at) {
-            times.push(record.t_ns);
-        }
-    }
-    let end = records.last()?.t_ns;
-    let first = times.first().copied().unwrap_or(end);
-    let last = times.last().copied().unwrap_or(end);
-    let is_known =
-        |server: Server| witnesses.iter().any(|witness| order.seen(witness.at, server.into()) > 0);
+    let scene = Scene::new(records, witnesses)?;
 
+    // Ignore the faults after the last witness. They could only explain a missing event, and only
+    // a complete run proves one.
     let mut faults = collect(records);
-    // Only a missing event can be explained by later faults, and only a complete run proves one.
     if !records.iter().any(|record| KitEvent::decode(&record.event) == Some(KitEvent::Settled)) {
-        faults.retain(|fault| fault.start_ns <= last);
+        faults.retain(|fault| fault.start_ns <= scene.last_ns);
     }
     let total = faults.len();
-    faults.sort_by_cached_key(|fault| {
-        let before = first.saturating_sub(fault.end_ns.unwrap_or(end));
-        let is_known = fault.links.iter().any(|(from, to)| is_known(*from) || is_known(*to));
-        let distance = before.max(fault.start_ns.saturating_sub(last));
-        (fault.kind != Kind::Gone, !is_known, distance, last.abs_diff(fault.start_ns))
-    });
-    // Repetitions of one fault must not crowd out the others.
+    if total == 0 {
+        return None;
+    }
+
+    // Choose the most relevant faults. Take one of each kind per server, so that repetitions do
+    // not crowd out the others.
+    faults.sort_by_cached_key(|fault| scene.rank(fault));
     let mut seen = BTreeSet::new();
-    faults.retain(|fault| seen.insert((fault.kind, fault.links[0].0)));
+    faults.retain(|fault| seen.insert((fault.kind, fault.server())));
     faults.truncate(faults.partition_point(|fault| fault.kind == Kind::Gone) + MAX_FAULTS);
     faults.sort_by_key(|fault| fault.start_ns);
 
@@ -74,9 +64,70 @@ pub fn describe_faults(records: &[Record], witnesses: &[Witness]) -> Option<Stri
         let others = pluralize((total - faults.len()) as u64, "more fault");
         sentences.push(format!("The trace has {others}."));
     }
-    if total == 0 { None } else { Some(sentences.join(" ")) }
+    Some(sentences.join(" "))
 }
 
+/// When a failure happened, and which servers were involved.
+struct Scene<'a> {
+    witnesses: &'a [Witness],
+    order: Order,
+    /// The times of the first and the last witness; the end of the run if there are none.
+    first_ns: u64,
+    last_ns: u64,
+    end_ns: u64,
+}
+
+/// How relevant a fault is to a failure. The most relevant one sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// False only for a server that is gone for good.
+    is_temporary: bool,
+    /// Whether no witness had heard from any of the fault's servers.
+    is_unrelated: bool,
+    /// The time between the fault and the witnesses; 0 if they overlap.
+    distance_ns: u64,
+    /// The time between the fault's start and the last witness.
+    start_distance_ns: u64,
+}
+
+impl<'a> Scene<'a> {
+    /// Returns `None` if there are no records.
+    fn new(records: &[Record], witnesses: &'a [Witness]) -> Option<Scene<'a>> {
+        let mut order = Order::new();
+        let mut times = Vec::new();
+        for record in records {
+            order.admit(record.at, record.cause);
+            if witnesses.iter().any(|witness| witness.at == record.at) {
+                times.push(record.t_ns);
+            }
+        }
+
+        let end_ns = records.last()?.t_ns;
+        let first_ns = times.first().copied().unwrap_or(end_ns);
+        let last_ns = times.last().copied().unwrap_or(end_ns);
+        Some(Scene { witnesses, order, first_ns, last_ns, end_ns })
+    }
+
+    /// Whether any record of this server happened before a witness.
+    fn involves(&self, server: Server) -> bool {
+        self.witnesses.iter().any(|witness| self.order.seen(witness.at, server.into()) > 0)
+    }
+
+    fn rank(&self, fault: &Fault) -> Rank {
+        let is_related =
+            fault.links.iter().any(|&(from, to)| self.involves(from) || self.involves(to));
+        let before = self.first_ns.saturating_sub(fault.end_ns.unwrap_or(self.end_ns));
+        let after = fault.start_ns.saturating_sub(self.last_ns);
+        Rank {
+            is_temporary: fault.kind != Kind::Gone,
+            is_unrelated: !is_related,
+            distance_ns: before.max(after),
+            start_distance_ns: self.last_ns.abs_diff(fault.start_ns),
+        }
+    }
+}
+
+/// Returns all faults of a run, in the order in which they began.
 fn collect(records: &[Record]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for &Record { at, t_ns, ref event, .. } in records {
@@ -120,7 +171,7 @@ fn collect(records: &[Record]) -> Vec<Fault> {
     faults
 }
 
-/// Links that are cut at the same instant form one partition.
+/// Adds a cut link. Links that are cut at the same instant form one partition.
 fn add_cut(faults: &mut Vec<Fault>, link: (Server, Server), t_ns: u64) {
     let kind = Kind::Partition;
     match faults.iter_mut().rfind(|fault| fault.kind == kind && fault.start_ns == t_ns) {
@@ -139,8 +190,14 @@ impl Fault {
         Fault { kind, links: vec![(server, server)], start_ns, end_ns: None }
     }
 
+    /// Returns the server that had the fault; for a partition, the sender on its first link.
+    fn server(&self) -> Server {
+        let (from, _) = self.links[0];
+        from
+    }
+
     fn describe(&self) -> String {
-        let server = self.links[0].0;
+        let server = self.server();
         let start = format_seconds(self.start_ns);
         match self.kind {
             Kind::Gone => format!("{server} crashed at {start} s and is gone for good."),

@@ -1,4 +1,5 @@
-//! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on this.
+//! Links arrivals to their causes, and detects lost messages and heartbeats. No rule depends on
+//! this.
 
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
@@ -11,7 +12,8 @@ pub(crate) fn causes(records: &[Record]) -> Vec<Option<usize>> {
     for (index, record) in records.iter().enumerate() {
         indexes.insert(record.at, index);
         causes.push(match record.cause {
-            // The cause of a server's answer only marks the time of the request.
+            // A server may name its own earlier record, to mark when a request arrived. That is
+            // not a message.
             Some(cause) if record.state.is_some() && cause.node == record.at.node => None,
             Some(cause) => indexes.get(&cause).copied().filter(|cause| *cause < index),
             None => None,
@@ -40,8 +42,19 @@ enum MessageKind {
     Service,
 }
 
-/// The index and time of a sent message.
-type SentMessage = (usize, u64);
+/// The messages of one kind from one node to another.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Link {
+    from: Node,
+    to: Node,
+    kind: MessageKind,
+}
+
+/// The send record of a message.
+struct SentMessage {
+    index: usize,
+    t_ns: u64,
+}
 
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
 pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
@@ -49,59 +62,71 @@ pub(crate) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
     for cause in causes.iter().flatten() {
         arrived[*cause] = true;
     }
-    let mut pending: BTreeMap<(Node, Node, MessageKind), VecDeque<SentMessage>> = BTreeMap::new();
-    let mut entries = Vec::new();
+
+    // Queue each message that never arrives on its link, until a loss record claims it.
+    let mut unclaimed: BTreeMap<Link, VecDeque<SentMessage>> = BTreeMap::new();
+    let mut lost = Vec::new();
     for (index, record) in records.iter().enumerate() {
-        let (to, kind) = match record.event {
-            Event::Send { kind, to, .. } => (to.into(), MessageKind::Raft(kind)),
-            Event::KvSend { to, .. } => (to, MessageKind::Service),
+        let message = SentMessage { index, t_ns: record.t_ns };
+        match record.event {
+            Event::Send { kind, to, .. } if !arrived[index] => {
+                let link =
+                    Link { from: record.at.node, to: to.into(), kind: MessageKind::Raft(kind) };
+                unclaimed.entry(link).or_default().push_back(message);
+            }
+            Event::KvSend { to, .. } if !arrived[index] => {
+                let link = Link { from: record.at.node, to, kind: MessageKind::Service };
+                unclaimed.entry(link).or_default().push_back(message);
+            }
+            // This record names its message as its cause, so it needs no queue. It counts even if
+            // the other copy of a repeated request has arrived.
             Event::RpcLost { to, .. } => {
-                // The other copy of a repeated request may have arrived.
                 if let Some(sent) = causes[index] {
-                    entries.push(LostMessage { sent, lost: Some(index), to, is_certain: true });
+                    lost.push(LostMessage { sent, lost: Some(index), to, is_certain: true });
                 }
-                continue;
             }
             Event::Lost { kind, from, to, .. } => {
-                let link =
-                    (from.into(), to.into(), kind.map_or(MessageKind::Service, MessageKind::Raft));
-                if let Some(queue) = pending.get_mut(&link)
-                    && let Some((sent, sent_ns)) = take_lost(queue, record.t_ns)
-                {
-                    // Some messages of the service have no record of their own.
-                    let is_certain = sent_ns == record.t_ns || (queue.is_empty() && kind.is_some());
-                    entries.push(LostMessage {
-                        sent,
-                        lost: Some(index),
-                        to: to.into(),
-                        is_certain,
-                    });
+                let kind = kind.map_or(MessageKind::Service, MessageKind::Raft);
+                let link = Link { from: from.into(), to: to.into(), kind };
+                if let Some(queue) = unclaimed.get_mut(&link) {
+                    lost.extend(claim(queue, &link, index, record.t_ns));
                 }
-                continue;
             }
-            _ => continue,
-        };
-        if !arrived[index] {
-            pending.entry((record.at.node, to, kind)).or_default().push_back((index, record.t_ns));
+            _ => {}
         }
     }
-    for ((_, to, _), messages) in pending {
-        entries.extend(messages.into_iter().map(|(sent, _)| LostMessage {
-            sent,
-            lost: None,
-            to,
-            is_certain: false,
-        }));
+
+    // The remaining messages have no record of their loss.
+    for (link, queue) in unclaimed {
+        for message in queue {
+            lost.push(LostMessage {
+                sent: message.index,
+                lost: None,
+                to: link.to,
+                is_certain: false,
+            });
+        }
     }
-    entries.sort_by_key(|message| message.sent);
-    entries
+    lost.sort_by_key(|message| message.sent);
+    lost
 }
 
-/// Removes the message that a loss record refers to: the one sent at time `now`, or else the
-/// oldest.
-fn take_lost(queue: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage> {
-    let position = queue.iter().position(|(_, sent)| *sent == now);
-    queue.remove(position.unwrap_or(0))
+/// Removes the message that the loss record at `index` refers to from its link's queue: the one
+/// sent at the same time, or else the oldest.
+fn claim(
+    queue: &mut VecDeque<SentMessage>,
+    link: &Link,
+    index: usize,
+    t_ns: u64,
+) -> Option<LostMessage> {
+    let position = queue.iter().position(|message| message.t_ns == t_ns);
+    let message = queue.remove(position.unwrap_or(0))?;
+
+    // The only queued Raft message must be the lost one. That does not hold for the service,
+    // because some of its messages have no send record.
+    let is_only_candidate = queue.is_empty() && link.kind != MessageKind::Service;
+    let is_certain = message.t_ns == t_ns || is_only_candidate;
+    Some(LostMessage { sent: message.index, lost: Some(index), to: link.to, is_certain })
 }
 
 /// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the
@@ -110,12 +135,23 @@ fn take_lost(queue: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage>
 pub(crate) struct Heartbeats {
     /// For each link, whether each created but unsent AppendEntries is empty.
     unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
-    /// For each server, the leader, term and index of its last acknowledgement. A heartbeat reply
-    /// acknowledges nothing new.
-    confirmed: BTreeMap<Node, (Server, Term, Index)>,
-    /// For each server, the heartbeat being handled: the indexes of its send and receive records,
-    /// and the time.
-    handled: BTreeMap<Node, (usize, usize, u64)>,
+    /// Each server's highest acknowledgement. A heartbeat reply acknowledges nothing new.
+    confirmed: BTreeMap<Node, Acknowledgement>,
+    /// The heartbeat that each server is handling.
+    handled: BTreeMap<Node, Delivery>,
+}
+
+struct Acknowledgement {
+    leader: Server,
+    term: Term,
+    match_index: Index,
+}
+
+/// The indexes of a message's send and receive records, and the time of its arrival.
+struct Delivery {
+    sent: usize,
+    received: usize,
+    t_ns: u64,
 }
 
 impl Heartbeats {
@@ -128,17 +164,21 @@ impl Heartbeats {
         cause: Option<usize>,
         marks: &mut [bool],
     ) {
+        // A server is done with a heartbeat once time has passed.
         let node = record.at.node;
-        if self.handled.get(&node).is_some_and(|(_, _, time)| *time != record.t_ns) {
+        if self.handled.get(&node).is_some_and(|delivery| delivery.t_ns != record.t_ns) {
             self.handled.remove(&node);
         }
 
         marks[index] = self.is_heartbeat(index, record, cause, marks);
-        if !marks[index]
-            && let Some((sent, received, _)) = self.handled.remove(&node)
-        {
-            marks[sent] = false;
-            marks[received] = false;
+        if marks[index] {
+            return;
+        }
+
+        // The message that the server is handling has had an effect, so it was no mere heartbeat.
+        if let Some(delivery) = self.handled.remove(&node) {
+            marks[delivery.sent] = false;
+            marks[delivery.received] = false;
         }
     }
 
@@ -160,20 +200,21 @@ impl Heartbeats {
                 self.unsent.get_mut(&(node, *to)).and_then(VecDeque::pop_front).unwrap_or(false)
             }
             Event::Send { kind: Kind::AppendReply, .. } => self.handled.contains_key(&node),
-            Event::AppendConfirm { to, term, match_index } => {
-                let highest = self.confirmed.entry(node).or_insert((*to, *term, 0));
-                let is_known = (highest.0, highest.1) == (*to, *term) && *match_index <= highest.2;
+            &Event::AppendConfirm { to: leader, term, match_index } => {
+                let nothing = Acknowledgement { leader, term, match_index: 0 };
+                let highest = self.confirmed.entry(node).or_insert(nothing);
+                let is_known = highest.leader == leader
+                    && highest.term == term
+                    && match_index <= highest.match_index;
                 if !is_known {
-                    *highest = (*to, *term, *match_index);
+                    *highest = Acknowledgement { leader, term, match_index };
                 }
                 is_known
             }
             Event::Recv { kind: Kind::AppendRequest | Kind::AppendReply, .. } => {
-                let sent = cause.filter(|cause| marks[*cause]);
-                if let Some(sent) = sent {
-                    self.handled.insert(node, (sent, index, record.t_ns));
-                }
-                sent.is_some()
+                let Some(sent) = cause.filter(|cause| marks[*cause]) else { return false };
+                self.handled.insert(node, Delivery { sent, received: index, t_ns: record.t_ns });
+                true
             }
             _ => false,
         }

@@ -16,7 +16,7 @@
 use serde::Serialize;
 use std::collections::BTreeMap;
 use tracecheck_schema::{
-    Event, Fields, Index, KvOutcome, Node, Op, Record, RunId, Server, Stamp, write_record,
+    EntryId, Event, Fields, Index, KvOutcome, Node, Op, Record, RunId, Server, Stamp, write_record,
 };
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -25,16 +25,24 @@ const INTERNAL: u8 = 1;
 const SERVER: u8 = 2;
 const CLIENT: u8 = 3;
 
+/// OTLP status codes.
+const STATUS_UNSET: u8 = 0;
+const STATUS_ERROR: u8 = 2;
+
+/// The IDs of `tracing` spans start here, above those of the spans that are derived from events.
+const FIRST_TRACED_ID: u64 = 1 << 63;
+
 /// Collects spans from records, which must arrive in causal order.
 #[derive(Default)]
 pub struct Spans {
+    /// The spans that are derived from the events of operations.
     spans: Vec<Span>,
     /// The latest span of an operation on a node, as an index into `spans`.
     latest_spans: BTreeMap<(Op, Node), usize>,
-    /// Entries being written to a server's disk: the digest and the write's start time.
-    pending_writes: BTreeMap<(Server, Index), (u64, u64)>,
-    /// Entries on disk, keyed by digest: the server, and the write's start and end times.
-    stored_entries: BTreeMap<u64, Vec<(Server, u64, u64)>>,
+    /// The entries that are being written to a server's disk.
+    pending_writes: BTreeMap<(Server, Index), PendingWrite>,
+    /// The completed writes of each entry, by digest.
+    stored_entries: BTreeMap<u64, Vec<DiskWrite>>,
     /// The server that committed each operation, by the digest of its entry.
     committed: BTreeMap<u64, Server>,
     /// The operation in each entry, by digest.
@@ -48,6 +56,18 @@ pub struct Spans {
     run_hash: Xxh3Default,
 }
 
+struct PendingWrite {
+    digest: u64,
+    from: u64,
+}
+
+struct DiskWrite {
+    server: Server,
+    from: u64,
+    to: u64,
+}
+
+/// A step of an operation on one node. Times are in nanoseconds.
 struct Span {
     node: Node,
     op: Op,
@@ -77,14 +97,18 @@ impl Spans {
         let node = record.at.node;
         let now = record.t_ns;
         self.last_ns = self.last_ns.max(now);
+
         // A server's next incarnation ends its outage.
-        if let Some(inc) = self.incarnations.insert(node, record.at.inc)
+        let previous_inc = self.incarnations.insert(node, record.at.inc);
+        if let Some(inc) = previous_inc
             && inc < record.at.inc
-            && let Some(outage) = self.traced_spans.get_mut(&Stamp { node, inc, seq: 0 })
+            && let Some(outage) = self.traced_spans.get_mut(&outage_key(node, inc))
         {
             outage.end_time_unix_nano = now.to_string();
         }
+
         match &record.event {
+            // An operation travels from its client to the servers and back.
             Event::Invoke { op, call } => {
                 self.begin(node, *op, None, call.to_string(), CLIENT, now)
             }
@@ -100,27 +124,16 @@ impl Spans {
             Event::PutResult { op, outcome } | Event::GetResult { op, outcome } => {
                 self.end(node, *op, outcome, now);
             }
+
+            // Its entry is written, committed and executed.
             Event::LogWrite { from, entries, .. } if *from > 0 => {
-                let Some(server) = node.server() else { return };
-                // These entries replace the end of the log.
-                self.pending_writes.retain(|(at, index), _| *at != server || index < from);
-                for entry in entries.iter().filter(|entry| entry.2 != 0) {
-                    self.pending_writes.insert((server, entry.0), (entry.2, now));
+                if let Some(server) = node.server() {
+                    self.begin_writes(server, *from, entries, now);
                 }
             }
             Event::Durable { last_index, .. } => {
-                let Some(server) = node.server() else { return };
-                let pending = self
-                    .pending_writes
-                    .range((server, 0)..=(server, *last_index))
-                    .map(|(at, _)| *at);
-                for at in pending.collect::<Vec<_>>() {
-                    if let Some((operation, since)) = self.pending_writes.remove(&at) {
-                        self.stored_entries
-                            .entry(operation)
-                            .or_default()
-                            .push((server, since, now));
-                    }
+                if let Some(server) = node.server() {
+                    self.end_writes(server, *last_index, now);
                 }
             }
             Event::CoordCommit { operation, .. } => {
@@ -131,34 +144,58 @@ impl Spans {
             Event::Executed { operation, op, .. } => {
                 self.operations_by_digest.insert(*operation, *op);
             }
+
+            // A user's protocol records its own spans.
             Event::SpanStart { name, fields, parent } => {
                 self.begin_traced(record.at, now, name, fields, *parent);
             }
             Event::SpanEnd { span, .. } => {
                 if let Some(span) = self.traced_spans.get_mut(span) {
-                    (span.end_time_unix_nano, span.status) =
-                        (now.to_string(), message::Status::default());
+                    span.end_time_unix_nano = now.to_string();
+                    span.status = message::Status::default();
                 }
             }
             Event::Logged { name, fields, span: Some(span) } => {
-                if let Some(traced) = self.traced_spans.get_mut(span) {
-                    let mut attributes = message::Attribute::all(fields);
-                    // A handler without a span of its own records its events in the caller's.
-                    // OTLP requires unique keys.
-                    attributes.extend(
-                        (span.node != node && !fields.contains_key("node"))
-                            .then(|| message::Attribute::new("node", node.to_string())),
-                    );
-                    traced.events.push(message::Event {
-                        time_unix_nano: now.to_string(),
-                        name: name.clone(),
-                        attributes,
-                    });
-                }
+                self.add_traced_event(*span, node, name, fields, now);
             }
+
             Event::Crash { server_id } => self.crash((*server_id).into(), now),
             _ => {}
         }
+    }
+
+    /// Notes that a server replaces its log from index `from` on with these entries.
+    fn begin_writes(&mut self, server: Server, from: Index, entries: &[EntryId], now: u64) {
+        self.pending_writes.retain(|&(writer, index), _| writer != server || index < from);
+        for &EntryId(index, _, digest) in entries {
+            // A no-op has the digest 0, and belongs to no operation.
+            if digest != 0 {
+                self.pending_writes.insert((server, index), PendingWrite { digest, from: now });
+            }
+        }
+    }
+
+    /// Completes a server's pending writes up to `last_index`.
+    fn end_writes(&mut self, server: Server, last_index: Index, now: u64) {
+        let durable = (server, 0)..=(server, last_index);
+        while let Some((&key, pending)) = self.pending_writes.range(durable.clone()).next() {
+            let write = DiskWrite { server, from: pending.from, to: now };
+            self.stored_entries.entry(pending.digest).or_default().push(write);
+            self.pending_writes.remove(&key);
+        }
+    }
+
+    /// Adds an event that `node` has logged to the `tracing` span that starts at `span`.
+    fn add_traced_event(&mut self, span: Stamp, node: Node, name: &str, fields: &Fields, now: u64) {
+        let Some(traced) = self.traced_spans.get_mut(&span) else { return };
+        let mut attributes = message::Attribute::all(fields);
+        // Name the node if the span is another's: a handler without a span of its own logs into its
+        // caller's. OTLP requires unique keys, so the user's field takes precedence.
+        if span.node != node && !fields.contains_key("node") {
+            attributes.push(message::Attribute::new("node", node.to_string()));
+        }
+        let time_unix_nano = now.to_string();
+        traced.events.push(message::Event { time_unix_nano, name: name.to_owned(), attributes });
     }
 
     /// Ends a server's open spans, and begins one for the time in which it is down.
@@ -168,12 +205,12 @@ impl Spans {
             span.to.get_or_insert(now);
         }
 
-        // No record has the number 0, so this is not the key of another span.
-        let at = Stamp { node, inc: self.incarnations.get(&node).copied().unwrap_or(0), seq: 0 };
-        self.begin_traced(at, now, "down", &Fields::new(), None).status.message =
-            "the server is down".to_owned();
+        let inc = self.incarnations.get(&node).copied().unwrap_or(0);
+        let outage = self.begin_traced(outage_key(node, inc), now, "down", &Fields::new(), None);
+        outage.status.message = "the server is down".to_owned();
     }
 
+    /// Begins a `tracing` span. It has an error status until its SpanEnd arrives.
     fn begin_traced(
         &mut self,
         at: Stamp,
@@ -182,8 +219,7 @@ impl Spans {
         fields: &Fields,
         parent: Option<Stamp>,
     ) -> &mut message::Span {
-        // The high bit keeps these IDs apart from those of derived spans.
-        let id = (1 << 63) + self.traced_spans.len() as u64;
+        let id = FIRST_TRACED_ID + self.traced_spans.len() as u64;
         let parent = parent.and_then(|parent| self.traced_spans.get(&parent));
         let span = message::Span {
             trace_id: parent.map_or_else(|| format!("{id:032x}"), |parent| parent.trace_id.clone()),
@@ -196,7 +232,7 @@ impl Spans {
             attributes: message::Attribute::all(fields),
             events: Vec::new(),
             status: message::Status {
-                code: 2,
+                code: STATUS_ERROR,
                 message: "the node or the trace ends before this span".to_owned(),
             },
         };
@@ -228,34 +264,16 @@ impl Spans {
     fn end(&mut self, node: Node, op: Op, outcome: &KvOutcome, now: u64) {
         if let Some(index) = self.latest_spans.get(&(op, node)) {
             let span = &mut self.spans[*index];
-            (span.to, span.outcome) = (Some(now), Some(outcome.clone()));
+            span.to = Some(now);
+            span.outcome = Some(outcome.clone());
         }
     }
 
     /// Returns all spans as one OTLP message, along with the span count.
     pub fn finish(mut self) -> (String, usize) {
-        for (operation, disks) in std::mem::take(&mut self.stored_entries) {
-            // If no server executed an entry, its operation is unknown.
-            let Some(op) = self.operations_by_digest.get(&operation).copied() else { continue };
-            let leader = self.committed.get(&operation);
-            let parent =
-                leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
-            for (server, from, to) in disks {
-                let name = "write to disk".to_owned();
-                let node = server.into();
-                let kind = INTERNAL;
-                self.spans.push(Span {
-                    node,
-                    op,
-                    parent,
-                    name,
-                    kind,
-                    from,
-                    to: Some(to),
-                    outcome: None,
-                });
-            }
-        }
+        self.add_disk_spans();
+
+        // Group the spans by node.
         let mut nodes: BTreeMap<Node, Vec<message::Span>> = BTreeMap::new();
         for (index, span) in self.spans.iter().enumerate() {
             nodes.entry(span.node).or_default().push(self.to_otlp_span(index, span));
@@ -265,6 +283,7 @@ impl Spans {
         for (start, span) in self.traced_spans {
             nodes.entry(start.node).or_default().push(span);
         }
+
         for span in nodes.values_mut().flatten() {
             span.make_ids_unique(self.run_hash.digest128());
         }
@@ -274,12 +293,37 @@ impl Spans {
         (serde_json::to_string(&message).expect("spans can always be serialized"), count)
     }
 
+    /// Adds a span for each completed write, below the span of the leader that committed the entry.
+    fn add_disk_spans(&mut self) {
+        for (digest, writes) in &self.stored_entries {
+            // If no server executed an entry, its operation is unknown.
+            let Some(&op) = self.operations_by_digest.get(digest) else { continue };
+            let leader = self.committed.get(digest);
+            let parent =
+                leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
+            for write in writes {
+                self.spans.push(Span {
+                    node: write.server.into(),
+                    op,
+                    parent,
+                    name: "write to disk".to_owned(),
+                    kind: INTERNAL,
+                    from: write.from,
+                    to: Some(write.to),
+                    outcome: None,
+                });
+            }
+        }
+    }
+
     fn to_otlp_span(&self, index: usize, span: &Span) -> message::Span {
         let id_of = |index: usize| format!("{:016x}", index + 1);
         let mut attributes = vec![message::Attribute::new("operation", span.op.to_string())];
         let outcome = span.outcome.as_ref();
-        attributes
-            .extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
+        if let Some(outcome) = outcome {
+            attributes.push(message::Attribute::new("outcome", outcome.to_string()));
+        }
+
         let error = match (span.to, outcome) {
             (None, _) => Some("the trace ends before this operation completes"),
             (_, None) if span.kind == SERVER => Some("the server went down"),
@@ -299,11 +343,17 @@ impl Spans {
             attributes,
             events: Vec::new(),
             status: message::Status {
-                code: if error.is_some() { 2 } else { 0 },
+                code: if error.is_some() { STATUS_ERROR } else { STATUS_UNSET },
                 message: error.unwrap_or_default().to_owned(),
             },
         }
     }
+}
+
+/// Returns the key of the span for the time after an incarnation's crash. No record has the number
+/// 0, so this is not the key of another span.
+fn outage_key(node: Node, inc: u32) -> Stamp {
+    Stamp { node, inc, seq: 0 }
 }
 
 /// The parts of OTLP/JSON that are used here.
@@ -404,24 +454,30 @@ mod message {
         Float(f64),
     }
 
+    impl From<&serde_json::Value> for Value {
+        fn from(value: &serde_json::Value) -> Value {
+            match value {
+                serde_json::Value::String(text) => Value::Text(text.clone()),
+                serde_json::Value::Bool(flag) => Value::Bool(*flag),
+                _ if value.is_i64() => Value::Integer(value.to_string()),
+                // Larger integers become text, because a float would round them.
+                _ => match value.as_f64() {
+                    Some(float) if value.is_f64() => Value::Float(float),
+                    _ => Value::Text(value.to_string()),
+                },
+            }
+        }
+    }
+
     impl Attribute {
         pub(super) fn new(key: &str, value: String) -> Attribute {
             Attribute { key: key.to_owned(), value: Value::Text(value) }
         }
 
         pub(super) fn all(fields: &Fields) -> Vec<Attribute> {
-            let convert = |value: &serde_json::Value| match value {
-                serde_json::Value::String(text) => Value::Text(text.clone()),
-                serde_json::Value::Bool(flag) => Value::Bool(*flag),
-                _ if value.is_i64() => Value::Integer(value.to_string()),
-                _ => value
-                    .as_f64()
-                    .filter(|_| value.is_f64())
-                    .map_or_else(|| Value::Text(value.to_string()), Value::Float),
-            };
             fields
                 .iter()
-                .map(|(key, value)| Attribute { key: key.clone(), value: convert(value) })
+                .map(|(key, value)| Attribute { key: key.clone(), value: value.into() })
                 .collect()
         }
     }

@@ -60,11 +60,13 @@ impl Outages {
             self.now = self.now.max(record.t_ns);
         }
         match record.event {
-            Event::Crash { server_id } => self.controlled.extend([server_id]),
+            Event::Crash { server_id } => {
+                self.controlled.insert(server_id);
+            }
             Event::RpcFailed { to, .. } => {
                 let callee = to.server().and_then(|to| self.incarnations.get_mut(&to)?.last_mut());
                 if let Some(callee) = callee.filter(|callee| !callee.is_missed) {
-                    // Until now, it may have been idle.
+                    // Date its end to the first failed call. Until then, it may have been idle.
                     callee.end = self.now;
                     callee.is_missed = true;
                 }
@@ -72,6 +74,7 @@ impl Outages {
             _ => {}
         }
 
+        // Extend the server's current incarnation to this record, or begin its next one.
         let Some(server) = record.server() else { return };
         let incarnations = self.incarnations.entry(server).or_default();
         let current = incarnations.pop_if(|current| current.last.inc == record.at.inc);
@@ -95,6 +98,8 @@ impl Outages {
                 continue;
             }
             for (index, incarnation) in incarnations.iter().enumerate() {
+                // An incarnation had an outage if another one follows it, or if it is a real
+                // server's last one and falls silent well before the run ends.
                 let Incarnation { end, last, last_t_ns: t_ns, is_missed, .. } = *incarnation;
                 let deadline = end.saturating_add(MAX_STOP_SPREAD_NS);
                 let is_crash = match incarnations.get(index + 1) {
@@ -112,12 +117,17 @@ impl Outages {
 
     /// Whether another server that had started at time `from` still ran after `until`.
     fn others_go_on(&self, server: Server, from: u64, until: u64) -> bool {
-        self.incarnations.iter().filter(|(other, _)| **other != server).any(|(_, incarnations)| {
-            let started = incarnations.partition_point(|other| other.start <= from);
-            let is_last = started == incarnations.len();
-            let other = incarnations[..started].last();
-            other.is_some_and(|other| other.end > until || (is_last && !other.is_missed))
-        })
+        for (other, incarnations) in &self.incarnations {
+            let started = incarnations.partition_point(|incarnation| incarnation.start <= from);
+            let Some(running) = incarnations[..started].last() else { continue };
+            // A server that never restarts and is never missed may be idle, so it counts as
+            // running.
+            let may_be_idle = started == incarnations.len() && !running.is_missed;
+            if *other != server && (running.end > until || may_be_idle) {
+                return true;
+            }
+        }
+        false
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::phrase::format_entries;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use tracecheck_schema::{EntryId, Event, Index, Node, Record, Stamp, Term};
 
 /// The first index of each run of entries with the same term, and that term, which is 0 if the
@@ -19,48 +20,79 @@ pub(crate) struct LogTerms {
 /// The entries that a write has removed from a server's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Overwrite {
-    pub(crate) first: EntryId,
-    pub(crate) last: EntryId,
+    first: RemovedEntry,
+    last: RemovedEntry,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct RemovedEntry {
+    index: Index,
+    /// 0 if the trace does not show it.
+    term: Term,
 }
 
 /// Follows the logs of all servers.
 #[derive(Debug, Default)]
-pub struct Overwrites(BTreeMap<Node, LogTerms>);
+pub struct Overwrites {
+    logs: BTreeMap<Node, LogTerms>,
+}
 
 impl Overwrites {
     /// Adds the next record, and returns the entries that it removes.
     pub fn observe(&mut self, record: &Record) -> Option<Overwrite> {
-        self.0.entry(record.at.node).or_default().observe(record)
+        self.logs.entry(record.at.node).or_default().observe(record)
     }
 
     /// Returns the overwrites of a whole run, by record.
     pub(crate) fn of_run(records: &[Record]) -> BTreeMap<Stamp, Overwrite> {
         let mut logs = Overwrites::default();
-        records.iter().filter_map(|record| Some((record.at, logs.observe(record)?))).collect()
+        let mut overwrites = BTreeMap::new();
+        for record in records {
+            if let Some(overwrite) = logs.observe(record) {
+                overwrites.insert(record.at, overwrite);
+            }
+        }
+        overwrites
     }
 }
 
 impl Overwrite {
     /// Describes the write, in place of its [`phrase`](crate::phrase()).
     pub fn phrase(&self, write: &Record) -> String {
-        let removed = match (self.first, self.last) {
-            (EntryId(first, 0, _), EntryId(last, ..)) if first == last => first.to_string(),
-            (EntryId(first, 0, _), EntryId(last, ..)) => format!("{first}–{last}"),
-            (first, last) => format_entries(&[first, last]),
-        };
         let Event::LogWrite { entries, .. } = &write.event else { return crate::phrase(write) };
-        match &entries[entries.partition_point(|entry| entry.0 < self.first.0)..] {
+        let Overwrite { first, last } = self;
+        let removed = if first.term != 0 {
+            format_entries(&[first, last].map(|entry| EntryId(entry.index, entry.term, 0)))
+        } else if first.index == last.index {
+            first.index.to_string()
+        } else {
+            format!("{}–{}", first.index, last.index)
+        };
+
+        let unchanged = entries.partition_point(|EntryId(index, ..)| *index < first.index);
+        match &entries[unchanged..] {
             [] => format!("removes {removed}"),
             added => format!("overwrites {removed} with {}", format_entries(added)),
         }
     }
+
+    /// Returns the indexes of the removed entries.
+    pub(crate) fn indexes(&self) -> RangeInclusive<Index> {
+        self.first.index..=self.last.index
+    }
+
+    /// Returns the range of their terms.
+    pub(crate) fn terms(&self) -> RangeInclusive<Term> {
+        self.first.term..=self.last.term
+    }
 }
 
 impl LogTerms {
+    /// Applies the server's next record, and returns the entries that it removes.
     pub(crate) fn observe(&mut self, record: &Record) -> Option<Overwrite> {
         match &record.event {
             Event::ServerStart { .. } => {
-                // If there are entries on disk, the next record contains them.
+                // Start with unknown terms. If there are entries on disk, the next record has them.
                 self.last = record.state.map_or(0, |state| state.last_index);
                 self.runs = if self.last > 0 { vec![(1, 0)] } else { Vec::new() };
             }
@@ -83,24 +115,36 @@ impl LogTerms {
     }
 
     fn term_at(&self, index: Index) -> Option<Term> {
-        let run = self.runs.iter().rev().find(|(first, _)| *first <= index);
-        run.filter(|_| index <= self.last).map(|(_, term)| *term)
+        if index > self.last {
+            return None;
+        }
+        let (_, term) = self.runs.iter().rfind(|(first, _)| *first <= index)?;
+        Some(*term)
     }
 
-    /// An entry that is written again with the same term is not removed (Log Matching, §5.3).
+    /// Returns what a write of these entries at index `from` removes. An entry that is written
+    /// again with the same term is not removed (Log Matching, §5.3).
     fn removed_by(&self, from: Index, entries: &[EntryId]) -> Option<Overwrite> {
-        let kept = entries.iter().take_while(|entry| self.term_at(entry.0) == Some(entry.1));
-        let first = from.saturating_add(kept.count() as Index);
-        let entry = |index| EntryId(index, self.term_at(index).unwrap_or(0), 0);
-        (first <= self.last).then(|| Overwrite { first: entry(first), last: entry(self.last) })
+        let unchanged = entries
+            .iter()
+            .take_while(|EntryId(index, term, _)| self.term_at(*index) == Some(*term));
+        let first = from.saturating_add(unchanged.count() as Index);
+        if first > self.last {
+            return None;
+        }
+        let entry = |index| RemovedEntry { index, term: self.term_at(index).unwrap_or(0) };
+        Some(Overwrite { first: entry(first), last: entry(self.last) })
     }
 
     /// Replaces the log with these entries, starting at index `from`, which is at least 1.
     fn write(&mut self, from: Index, entries: &[EntryId]) {
+        // Fill a gap with entries of an unknown term, or truncate the log.
         if from - 1 > self.last {
             self.runs.push((self.last + 1, 0));
         }
-        while self.runs.pop_if(|(first, _)| *first >= from).is_some() {}
+        while self.runs.last().is_some_and(|(first, _)| *first >= from) {
+            self.runs.pop();
+        }
         self.last = from - 1;
 
         for EntryId(_, term, _) in entries {

@@ -54,17 +54,32 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
             "✗ down: its trace ends here".to_owned()
         }
         Event::TimerFired { timer } => format!("{} fires", timer_name(*timer)),
-        other => log_phrase(other)
-            .or_else(|| service_phrase(other, max_width.max(DEFAULT_WIDTH)))
-            .or_else(|| shard_phrase(other).map(|text| escape_control(&text)))
-            .or_else(|| {
-                Some(ellipsize(
-                    &escape_control(&protocol_phrase(other)?),
-                    max_width.max(DEFAULT_WIDTH),
-                ))
-            })
-            .unwrap_or_else(|| network_phrase(other)),
+        other => other_phrase(other, max_width.max(DEFAULT_WIDTH)),
     }
+}
+
+/// Describes an event that is not about a server's start or an election.
+fn other_phrase(event: &Event, max_width: usize) -> String {
+    if let Some(text) = log_phrase(event).or_else(|| service_phrase(event, max_width)) {
+        text
+    } else if let Some(text) = shard_phrase(event) {
+        escape_control(&text)
+    } else if let Some(text) = protocol_phrase(event) {
+        ellipsize(&escape_control(&text), max_width)
+    } else {
+        network_phrase(event)
+    }
+}
+
+/// Formats `call: outcome` in `max_width` characters. Each part gets half of the space, plus
+/// whatever the other part does not use.
+fn fit_call_and_outcome(call: &str, outcome: &str, max_width: usize) -> String {
+    let call = escape_control(call);
+    let outcome = escape_control(outcome);
+    let space = max_width.saturating_sub(": ".len());
+    let call_width = (space / 2).max(space.saturating_sub(outcome.chars().count()));
+    let outcome_width = (space - space / 2).max(space.saturating_sub(call.chars().count()));
+    format!("{}: {}", ellipsize(&call, call_width), ellipsize(&outcome, outcome_width))
 }
 
 /// Describes client and service events.
@@ -99,18 +114,8 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
         }
         Event::Executed { index, op, call, outcome, .. } => {
             let head = format!("executes {index}, {op}: ");
-            let (call, outcome) =
-                (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
-            let [call_width, outcome_width] = [&call, &outcome].map(|text| text.chars().count());
-            // Each part gets half of the space, plus whatever the other part does not use.
-            let max_width = max_width.saturating_sub(head.chars().count() + 2);
-            let call =
-                ellipsize(&call, (max_width / 2).max(max_width.saturating_sub(outcome_width)));
-            let outcome = ellipsize(
-                &outcome,
-                (max_width - max_width / 2).max(max_width.saturating_sub(call_width)),
-            );
-            format!("{head}{call}: {outcome}")
+            let space = max_width.saturating_sub(head.chars().count());
+            head + &fit_call_and_outcome(&call.to_string(), &outcome.to_string(), space)
         }
         Event::StateSaved { index, .. } => format!("saves its state up to {index}"),
         Event::StoreExecuted { index, .. } => format!("executes {index}"),

@@ -34,7 +34,8 @@ pub struct ReadError {
 }
 
 impl ReadError {
-    /// Returns an error about the whole file. [`Problem`] is exhaustive, so it cannot gain a variant.
+    /// Returns an error about the whole file. [`Problem`] is exhaustive, so it cannot gain a
+    /// variant.
     pub(crate) fn unsupported(reason: impl Into<String>) -> ReadError {
         let error = std::io::Error::new(std::io::ErrorKind::InvalidData, reason.into());
         ReadError { line: 0, problem: Problem::Io(error) }
@@ -104,6 +105,13 @@ pub enum Problem {
     Io(std::io::Error),
 }
 
+/// What a line must contain, given its place in the file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    Header,
+    Record,
+}
+
 /// Reads the records of a trace one at a time.
 pub struct Reader<R> {
     input: Text<R>,
@@ -146,10 +154,10 @@ impl<R: BufRead> Reader<R> {
         if !reader.fill()? {
             return Err(ReadError { line: 0, problem: Problem::Empty });
         }
-        match reader.parse(true) {
+        match reader.parse(Expected::Header) {
             Ok(Line::Header(header)) => {
                 reader.declared_events = read_declared_events(reader.text()?)
-                    .map_err(|error| reader.error(problem("", true, error)))?;
+                    .map_err(|error| reader.error(problem("", Expected::Header, error)))?;
                 Ok((header, reader))
             }
             Ok(Line::Record(_)) => {
@@ -216,7 +224,7 @@ impl<R: BufRead> Reader<R> {
         }
         match self.fill() {
             Ok(false) => None,
-            Ok(true) => Some(self.parse(false).and_then(|line| match line {
+            Ok(true) => Some(self.parse(Expected::Record).and_then(|line| match line {
                 Line::Record(record) => Ok((self.line, record)),
                 Line::Header(_) => Err(self.error(Problem::SecondHeader)),
             })),
@@ -228,7 +236,7 @@ impl<R: BufRead> Reader<R> {
         ReadError { line: self.line, problem }
     }
 
-    /// Reads the next non-blank line into the buffer.
+    /// Reads the next non-blank line into the buffer. Returns false at the end of the input.
     fn fill(&mut self) -> Result<bool, ReadError> {
         loop {
             self.buffer.clear();
@@ -258,9 +266,10 @@ impl<R: BufRead> Reader<R> {
         })
     }
 
-    fn parse(&self, first: bool) -> Result<Line, ReadError> {
+    fn parse(&self, expected: Expected) -> Result<Line, ReadError> {
         let text = self.text()?;
-        read_line(text, first).map_err(|error| self.error(problem(text, first, error)))
+        read_line(text, expected == Expected::Header)
+            .map_err(|error| self.error(problem(text, expected, error)))
     }
 }
 
@@ -270,11 +279,15 @@ fn is_cut(text: &str) -> bool {
     !text.ends_with('\n') && parse().is_err_and(|error| error.is_eof())
 }
 
-fn problem(text: &str, first: bool, error: LineError) -> Problem {
+/// Explains why a line cannot be parsed.
+fn problem(text: &str, expected: Expected, error: LineError) -> Problem {
     match error {
         LineError::NotJson(_) if is_cut(text) => Problem::Cut,
         LineError::NotJson(reason) => Problem::NotJson(reason),
-        LineError::NotARecord(reason) if first => Problem::NotAHeader(reason),
+        LineError::NotARecord(reason) if expected == Expected::Header => {
+            Problem::NotAHeader(reason)
+        }
+        // The line is not a record, but it can be parsed as a header.
         LineError::NotARecord(_) if read_line(text, true).is_ok() => Problem::SecondHeader,
         LineError::NotARecord(reason) => Problem::NotARecord(reason),
         LineError::OtherVersion(version) => Problem::OtherVersion(version),

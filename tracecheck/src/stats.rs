@@ -44,8 +44,11 @@ pub struct Stats {
     pub kv_messages: BTreeMap<KvKind, Traffic>,
     /// The number of lost messages whose kind is not recorded in the trace.
     pub lost_unknown: u64,
+    /// The time of the latest new commit.
     last_commit: u64,
-    commit_gap: (u64, u64),
+    /// The longest period without a new commit, up to that time.
+    commit_gap: Gap,
+    /// The number of crashes among the outages.
     unrecorded_crashes: u64,
 }
 
@@ -153,13 +156,15 @@ impl Stats {
             Event::CoordCommit { index, .. } => self.commit(index, record.t_ns),
             Event::Apply { index, .. } => {
                 if let Some(server) = server {
-                    let applied = self.applied.entry(server).or_default();
-                    *applied = (index, applied.1 + 1);
+                    let (last_applied, count) = self.applied.entry(server).or_default();
+                    *last_applied = index;
+                    *count += 1;
                 }
             }
             Event::SnapshotInstalled { index, .. } => {
                 if let Some(server) = server {
-                    self.applied.entry(server).or_default().0 = index;
+                    let (last_applied, _) = self.applied.entry(server).or_default();
+                    *last_applied = index;
                 }
             }
             Event::Send { kind, .. } => self.messages.entry(kind).or_default().sent += 1,
@@ -211,7 +216,9 @@ impl Stats {
 
     /// Adds an outage, after all records. Its time must count from the same start as theirs.
     pub fn add_outage(&mut self, outage: &Outage) {
-        self.unrecorded_crashes += u64::from(outage.is_crash);
+        if outage.is_crash {
+            self.unrecorded_crashes += 1;
+        }
         for reign in self.leaders.iter_mut().filter(|reign| reign.server == outage.server) {
             if (reign.from_ns..reign.until_ns.unwrap_or(u64::MAX)).contains(&outage.t_ns) {
                 reign.until_ns = Some(outage.t_ns);
@@ -232,6 +239,7 @@ impl Stats {
             .map(|reign| (reign.from_ns, reign.until_ns.unwrap_or(self.end_ns)))
             .collect();
         reigns.sort_unstable();
+
         let mut longest = (0, 0);
         let mut leadership_end = 0;
         for (from, until) in reigns {

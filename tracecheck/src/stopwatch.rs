@@ -21,7 +21,10 @@ impl Stopwatch {
 
     /// Converts a time that a user has given, if it is so large that it must count from 1970.
     pub fn since_start(&self, ns: u64) -> u64 {
-        self.start.filter(|start| ns > start / 2).map_or(ns, |start| ns.saturating_sub(start))
+        match self.start {
+            Some(start) if ns > start / 2 => ns.saturating_sub(start),
+            _ => ns,
+        }
     }
 
     /// Whether the records so far come from real processes.

@@ -14,6 +14,14 @@ use tracecheck_schema::{
     Event, GroupId, KvOutcome, Layout, Node, Record, SHARDS, Shard, ShardStatus, Stamp, shard_of,
 };
 
+/// The width of a line's marker, time and node.
+const MARGIN: usize = 15;
+/// Text is not wrapped to fewer characters than this, however narrow the terminal is.
+const MIN_TEXT_WIDTH: usize = 20;
+/// The maximum lengths of a call and of an outcome, in characters.
+const MAX_CALL_CHARS: usize = 30;
+const MAX_OUTCOME_CHARS: usize = 15;
+
 /// Returns the shard that an event names, or that its key belongs to.
 pub fn shard_in(event: &Event) -> Option<Shard> {
     match event {
@@ -34,7 +42,21 @@ enum Weight {
     Detail,
     /// A change of the shard's owner or status.
     Move,
+    /// A record that shows the failure, or that the caller has asked for.
     Witness,
+}
+
+/// Who did what in a record.
+struct Description {
+    node_name: String,
+    text: String,
+    weight: Weight,
+}
+
+impl Description {
+    fn new(actor: impl ToString, text: String, weight: Weight) -> Description {
+        Description { node_name: actor.to_string(), text, weight }
+    }
 }
 
 struct Line {
@@ -45,6 +67,32 @@ struct Line {
     notes: Vec<String>,
     /// The number of consecutive times that this happened.
     repeat_count: u32,
+}
+
+impl Line {
+    /// Appends the wrapped text, and then the notes.
+    fn render(&self, text_width: usize, out: &mut String) {
+        let marker = if self.notes.is_empty() { ' ' } else { '>' };
+        let mut text = self.text.clone();
+        if self.repeat_count > 1 {
+            text += &format!(" ({} times)", self.repeat_count);
+        }
+        let mut prefix = format!("{marker}{:>8} {:<4}", format_seconds(self.t_ns), self.node_name);
+        for part in wrap(&text, text_width) {
+            *out += &format!("{prefix:<MARGIN$}{part}\n");
+            prefix.clear();
+        }
+
+        if self.notes.is_empty() {
+            return;
+        }
+        for (number, part) in
+            wrap(&self.notes.join("; "), text_width - "^ ".len()).iter().enumerate()
+        {
+            let arrow = if number == 0 { "^ " } else { "  " };
+            *out += &format!("{marker:<MARGIN$}{arrow}{part}\n");
+        }
+    }
 }
 
 /// Collects the story of a shard from the records of a run, which must arrive with causes first.
@@ -96,17 +144,18 @@ impl Story {
         }
 
         let notes = std::mem::take(&mut self.pending);
-        let (node_name, text, weight) = match self.describe(record, !notes.is_empty()) {
-            Some(line) => line,
-            None if notes.is_empty() && !self.extra_records.contains(&record.at) => return,
+        let is_witness = !notes.is_empty();
+        let Description { node_name, text, weight } = match self.describe(record, is_witness) {
+            Some(description) => description,
+            None if !is_witness && !self.extra_records.contains(&record.at) => return,
             None => {
                 let node =
                     if let Event::Printed { by, .. } = record.event { by } else { record.at.node };
-                (node.to_string(), phrase(record), Weight::Witness)
+                Description::new(node, phrase(record), Weight::Witness)
             }
         };
         let text = escape_control(&text);
-        let weight = if notes.is_empty() { weight } else { Weight::Witness };
+        let weight = if is_witness { Weight::Witness } else { weight };
         self.add_line(Line { t_ns: record.t_ns, node_name, text, weight, notes, repeat_count: 1 });
     }
 
@@ -124,70 +173,72 @@ impl Story {
     }
 
     /// Returns who did what in this record, if it belongs to the story.
-    fn describe(&self, record: &Record, is_witness: bool) -> Option<(String, String, Weight)> {
+    fn describe(&self, record: &Record, is_witness: bool) -> Option<Description> {
         let shard = self.shard;
-        let node = record.at.node.to_string();
+        let node = record.at.node;
         if let Some(change) = self.shards.transitions.iter().find(|change| change.shard == shard) {
+            // Do not mention that a group starts without the shard.
             let (before, after) = change.statuses();
             if change.before.is_none() && after == ShardStatus::Absent && !is_witness {
                 return None;
             }
             let weight = if before == after { Weight::Detail } else { Weight::Move };
             let text = describe_entry(&self.shards, record, change);
-            return Some((change.group.to_string(), text, weight));
+            return Some(Description::new(change.group, text, weight));
         }
 
         match &record.event {
-            Event::LayoutStored { by, layout } => {
-                let (text, moves) = self.describe_layout(layout);
-                if moves || is_witness { Some((by.to_string(), text, Weight::Move)) } else { None }
+            Event::LayoutStored { by, layout } if is_witness || self.changes_owner(layout) => {
+                Some(Description::new(by, self.describe_layout(layout), Weight::Move))
             }
             Event::WrongGroup { op, shard: other, group } if *other == shard => {
-                Some((node, format!("finds the wrong owner: {group} refuses {op}"), Weight::Detail))
+                let text = format!("finds the wrong owner: {group} refuses {op}");
+                Some(Description::new(node, text, Weight::Detail))
             }
             Event::ControllerCrash {} | Event::ControllerCut { .. } => {
-                Some((node, phrase(record), Weight::Move))
+                Some(Description::new(node, phrase(record), Weight::Move))
             }
             Event::ShardState { shard: other, holding, .. } if is_witness && *other == shard => {
                 let (_, group) = self.shards.member(record)?;
                 let change = Transition { group, shard, before: None, after: *holding };
-                Some((node, describe_entry(&self.shards, record, &change), Weight::Witness))
+                let text = describe_entry(&self.shards, record, &change);
+                Some(Description::new(node, text, Weight::Witness))
             }
-            Event::ShardsSaved { index, shards } | Event::ShardsRestored { index, shards }
-                if is_witness =>
-            {
-                let verb = if matches!(record.event, Event::ShardsSaved { .. }) {
-                    "creates"
-                } else {
-                    "restores"
-                };
-                let text = format!("{verb} a snapshot up to {index}: {}", find(shards, shard));
-                Some((node, text, Weight::Witness))
+            Event::ShardsSaved { index, shards } if is_witness => {
+                let text = format!("creates a snapshot up to {index}: {}", find(shards, shard));
+                Some(Description::new(node, text, Weight::Witness))
+            }
+            Event::ShardsRestored { index, shards } if is_witness => {
+                let text = format!("restores a snapshot up to {index}: {}", find(shards, shard));
+                Some(Description::new(node, text, Weight::Witness))
             }
             _ => None,
         }
     }
 
-    /// Describes what a stored layout means for the shard, and returns whether its owner changes.
-    fn describe_layout(&self, layout: &Layout) -> (String, bool) {
+    /// Whether a stored layout begins or completes a move of the shard, or names its first owner.
+    fn changes_owner(&self, layout: &Layout) -> bool {
+        let owner = layout.latest().owners[self.shard];
+        if layout.next.is_some() {
+            return layout.current.owners[self.shard] != owner;
+        }
+        let previous = self.shards.previous.as_ref();
+        previous.is_none_or(|previous| previous.layout.current.owners[self.shard] != owner)
+    }
+
+    /// Describes what a stored layout means for the shard.
+    fn describe_layout(&self, layout: &Layout) -> String {
         let number = layout.latest().number;
         let from = layout.current.owners[self.shard];
         let to = layout.latest().owners[self.shard];
 
-        if layout.next.is_some() {
-            let effect = if from == to {
-                format!("stays with {to}")
-            } else {
-                format!("moves from {from} to {to}")
-            };
-            return (format!("begins configuration {number}: the shard {effect}"), from != to);
-        }
-        match &self.shards.previous {
-            None => (format!("stores configuration {number}: {to} owns the shard"), true),
-            Some(previous) => {
-                let moves = previous.layout.current.owners[self.shard] != to;
-                (format!("completes configuration {number}: {to} owns the shard"), moves)
-            }
+        if layout.next.is_none() {
+            let verb = if self.shards.previous.is_none() { "stores" } else { "completes" };
+            format!("{verb} configuration {number}: {to} owns the shard")
+        } else if from == to {
+            format!("begins configuration {number}: the shard stays with {to}")
+        } else {
+            format!("begins configuration {number}: the shard moves from {from} to {to}")
         }
     }
 
@@ -198,68 +249,62 @@ impl Story {
 
     /// Renders the story, `width` characters wide. Shows at most `limit` events, but all witnesses.
     pub fn render(&self, width: usize, limit: usize) -> String {
-        const MARGIN: usize = 15;
-        let mut ranked_indexes: Vec<usize> = (0..self.lines.len()).collect();
-        // The most recent events are shown whatever their weight: they lead up to the failure.
-        let is_recent = |index: usize| index + limit / 3 >= self.lines.len();
-        let weight = |index: usize| self.lines[index].weight;
-        ranked_indexes.sort_by_key(|index| {
-            (weight(*index) == Weight::Witness, is_recent(*index), weight(*index), *index)
-        });
-        let witnesses = self.lines.iter().filter(|line| line.weight == Weight::Witness).count();
-        let mut selected =
-            ranked_indexes.split_off(ranked_indexes.len().saturating_sub(limit.max(witnesses)));
-        selected.sort_unstable();
-
-        let omitted = if ranked_indexes.is_empty() {
-            String::new()
-        } else {
-            format!(" ({} events omitted)", ranked_indexes.len())
+        let selected = self.select_lines(limit);
+        let omitted = match self.lines.len() - selected.len() {
+            0 => String::new(),
+            count => format!(" ({count} events omitted)"),
         };
+
         let mut out = format!("  seconds      the story of shard {}{omitted}\n", self.shard);
-        let available_width = width.saturating_sub(MARGIN).max(20);
-        for Line { t_ns, node_name, text, notes, repeat_count: times, .. } in
-            selected.into_iter().map(|index| &self.lines[index])
-        {
-            let marker = if notes.is_empty() { ' ' } else { '>' };
-            let text = if *times > 1 { format!("{text} ({times} times)") } else { text.clone() };
-            let mut prefix = format!("{marker}{:>8} {node_name:<4}", format_seconds(*t_ns));
-            for part in wrap(&text, available_width) {
-                out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut prefix));
-            }
-            if notes.is_empty() {
-                continue;
-            }
-            for (number, part) in wrap(&notes.join("; "), available_width - 2).iter().enumerate() {
-                let arrow = if number == 0 { "^ " } else { "  " };
-                out += &format!("{marker:<MARGIN$}{arrow}{part}\n");
-            }
+        let text_width = width.saturating_sub(MARGIN).max(MIN_TEXT_WIDTH);
+        for index in selected {
+            self.lines[index].render(text_width, &mut out);
         }
         out
+    }
+
+    /// Returns the indexes of all witnesses and of the most important other lines, in order.
+    fn select_lines(&self, limit: usize) -> Vec<usize> {
+        // Sort from least to most important. The last lines, a third of the limit, come before all
+        // but the witnesses, because they lead up to the failure.
+        let mut indexes: Vec<usize> = (0..self.lines.len()).collect();
+        indexes.sort_by_key(|&index| {
+            let weight = self.lines[index].weight;
+            let is_recent = index + limit / 3 >= self.lines.len();
+            (weight == Weight::Witness, is_recent, weight, index)
+        });
+
+        let witnesses = self.lines.iter().filter(|line| line.weight == Weight::Witness).count();
+        let mut selected = indexes.split_off(indexes.len().saturating_sub(limit.max(witnesses)));
+        selected.sort_unstable();
+        selected
     }
 }
 
 /// Describes the entry that caused a transition.
 fn describe_entry(shards: &Shards, record: &Record, change: &Transition) -> String {
     let after = change.after;
+    let is_unchanged = change.before.is_some_and(|before| before.holding == after);
     match shards.entry(record).map(|entry| &entry.kind) {
         None => format!("starts: the shard is {after}"),
         Some(EntryKind::Operation { op, call, outcome, earlier }) => {
-            let call = ellipsize(&call.to_string(), 30);
-            match outcome {
-                KvOutcome::Failed {} => format!("refuses {op}: {call}"),
-                _ if earlier.as_ref().is_some_and(|first| first.outcome == *outcome)
-                    && change.before.is_some_and(|before| before.holding == after) =>
-                {
-                    format!("recognizes a retry of {op}")
-                }
-                _ => format!("executes {op}: {call}: {}", ellipsize(&outcome.to_string(), 15)),
+            let call = ellipsize(&call.to_string(), MAX_CALL_CHARS);
+            let repeats_outcome = earlier.as_ref().is_some_and(|first| first.outcome == *outcome);
+            if matches!(outcome, KvOutcome::Failed {}) {
+                format!("refuses {op}: {call}")
+            } else if repeats_outcome && is_unchanged {
+                format!("recognizes a retry of {op}")
+            } else {
+                let outcome = ellipsize(&outcome.to_string(), MAX_OUTCOME_CHARS);
+                format!("executes {op}: {call}: {outcome}")
             }
         }
         Some(EntryKind::Command { from, config, step, reply }) => {
-            let is_same = change.before.is_some_and(|before| before.holding == after);
-            let effect =
-                if is_same { format!("no change, replies {reply}") } else { after.to_string() };
+            let effect = if is_unchanged {
+                format!("no change, replies {reply}")
+            } else {
+                after.to_string()
+            };
             format!("`{step}` from {from} for configuration {config}: {effect}")
         }
     }
@@ -345,19 +390,32 @@ pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
 
 /// Returns the shard that a failure is about. `message` describes the failure.
 pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], message: &str) -> Option<Shard> {
-    records.iter().find(|record| {
-        matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. })
-    })?;
-    // Records such as a snapshot or a layout cover all shards, so the sentence is asked first.
-    let mentioned_shard =
-        message.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
-    let is_shown = |record: &Record| match &record.event {
-        _ if witnesses.iter().all(|witness| witness.at != record.at) => None,
+    let is_sharded = records
+        .iter()
+        .any(|record| matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. }));
+    if !is_sharded {
+        return None;
+    }
+
+    // Prefer a shard that the message names, because a snapshot or a layout covers all shards.
+    for rest in message.split("shard ").skip(1) {
+        if let Some(digit) = rest.chars().next().and_then(|first| first.to_digit(10)) {
+            return Some(digit as Shard);
+        }
+    }
+
+    // Otherwise, take it from the last witness that is about a shard.
+    let is_witness = |record: &&Record| witnesses.iter().any(|witness| witness.at == record.at);
+    records.iter().rev().filter(is_witness).find_map(|record| shard_of_witness(&record.event))
+}
+
+/// Like [`shard_in`], but a layout is about the first shard that it moves.
+fn shard_of_witness(event: &Event) -> Option<Shard> {
+    match event {
         Event::LayoutStored { layout, .. } => (0..SHARDS)
             .find(|shard| layout.current.owners[*shard] != layout.latest().owners[*shard]),
         // The configuration server's key belongs to no shard.
         Event::Invoke { call, .. } | Event::Executed { call, .. } if call.key() == "layout" => None,
-        event => shard_in(event),
-    };
-    mentioned_shard.map(|digit| digit as Shard).or_else(|| records.iter().rev().find_map(is_shown))
+        _ => shard_in(event),
+    }
 }

@@ -7,7 +7,7 @@
 
 use rustc_hash::FxHashMap;
 use tracecheck_judge::op_of;
-use tracecheck_schema::{Event, KitEvent, KvCall, Op, Record, Term};
+use tracecheck_schema::{EntryId, Event, KitEvent, KvCall, Op, Record, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// What the records so far reveal about operations.
@@ -42,7 +42,8 @@ impl Subjects {
 
     /// Returns the operation in the log entry with this digest.
     pub fn op_in_entry(&self, digest: u64) -> Option<Op> {
-        self.by_digest.get(&digest).copied().filter(|_| digest != 0)
+        // A no-op has the digest 0.
+        if digest == 0 { None } else { self.by_digest.get(&digest).copied() }
     }
 
     /// Returns what an operation does, if the trace shows it.
@@ -53,9 +54,10 @@ impl Subjects {
     /// Returns the operations that an event names, or whose entries it names, in ascending order.
     pub fn ops(&self, event: &Event) -> Vec<Op> {
         let mut ops: Vec<Op> = match event {
-            Event::AppendEntry { entries, .. } | Event::LogWrite { entries, .. } => {
-                entries.iter().filter_map(|entry| self.op_in_entry(entry.2)).collect()
-            }
+            Event::AppendEntry { entries, .. } | Event::LogWrite { entries, .. } => entries
+                .iter()
+                .filter_map(|EntryId(_, _, digest)| self.op_in_entry(*digest))
+                .collect(),
             Event::CoordCommit { operation, .. }
             | Event::ServerCommit { operation, .. }
             | Event::StoreExecuted { operation, .. }

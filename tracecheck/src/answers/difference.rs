@@ -108,13 +108,7 @@ impl Inquiry<'_> {
             [_, None] => format!(": {} ends there.", names[1]),
         };
 
-        let heartbeats = self.heartbeats();
-        let before = (0..positions[1].unwrap_or(self.records.len())).rev();
-        let before =
-            before.filter(|index| !heartbeats[*index] && !is_printed(&self.records[*index]));
-        let mut lines: Vec<Line> =
-            before.take(COMMON_EVENTS).map(|index| self.event_line(index)).collect();
-        lines.reverse();
+        let lines = self.events_before(positions[1].unwrap_or(self.records.len()));
         let continuations = [
             earlier.continuation(&names[0], positions[0], length),
             self.continuation(&names[1], positions[1], length),
@@ -125,6 +119,24 @@ impl Inquiry<'_> {
         }
     }
 
+    /// Lists the last few events before a position, except heartbeats and printed lines.
+    fn events_before(&self, end: usize) -> Vec<Line> {
+        let heartbeats = self.heartbeats();
+        let mut lines = Vec::new();
+        for position in (0..end).rev() {
+            if lines.len() == COMMON_EVENTS {
+                break;
+            }
+            if !heartbeats[position] && !is_printed(&self.records[position]) {
+                lines.push(self.event_line(position));
+            }
+        }
+        lines.reverse();
+        lines
+    }
+
+    /// Says how the earlier run's record at `left` differs from this run's record at `right`. The
+    /// text continues a sentence.
     fn describe_difference(
         &self,
         earlier: &Inquiry<'_>,
@@ -136,6 +148,8 @@ impl Inquiry<'_> {
         let (old, new) = (&earlier.records[left], &self.records[right]);
         let (old_text, new_text) = (earlier.event_line(left).text, self.event_line(right).text);
         let (old_place, new_place) = (earlier.place(left), self.place(right));
+
+        // The events differ visibly.
         if old_text != new_text {
             let mut text = format!(
                 ". Next, {old_name} has “{old_text}” ({old_place}), but {new_name} has \
@@ -147,6 +161,7 @@ impl Inquiry<'_> {
             return text;
         }
 
+        // The events look the same, but happen at different times.
         let both = format!(". Both have “{new_text}” next ({new_place} in {new_name})");
         if old.t_ns != new.t_ns {
             let gap = match earlier.printed_time(left).abs_diff(self.printed_time(right)) {
@@ -157,6 +172,7 @@ impl Inquiry<'_> {
             return format!("{both}, but {new_name} has it {gap} {direction}.");
         }
 
+        // Only details differ, so name the fields.
         let mut changes = Vec::new();
         for ((name, old), (_, new)) in self.all_fields(old).into_iter().zip(self.all_fields(new)) {
             if old != new {

@@ -1,8 +1,8 @@
 //! Why did a server not become the leader?
 
-use super::attempts::{Attempt, Ending};
+use super::attempts::{Attempt, End, Ending, Phase};
 use super::responses::Voters;
-use super::timeline::BarKind;
+use super::timeline::{Bar, BarKind};
 use super::{Answer, Inquiry, Line};
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
@@ -12,11 +12,34 @@ use tracecheck_schema::{Event, Server, Term};
 /// A shorter time without a leader is just an election. The labs' longest timeout is 600 ms.
 const MIN_STALL_NS: u64 = 1_000_000_000;
 
-/// Attempts with the same outcome, between which no leader was elected.
+/// Attempts of one server with the same outcome, between which no leader was elected. They are
+/// folded into one line of the answer.
 struct Fold<'a> {
     attempts: Vec<&'a Attempt>,
     /// What the voters did in the first attempt.
     responses: Vec<Voters>,
+}
+
+/// What the attempts of a fold have in common.
+#[derive(PartialEq, Eq, Hash)]
+struct FoldKey {
+    /// The number of elections that the group's servers have won so far.
+    wins: usize,
+    phase: Phase,
+    outcome: String,
+    responses: Vec<String>,
+}
+
+impl Fold<'_> {
+    fn candidate(&self) -> Server {
+        self.attempts[0].candidate
+    }
+
+    /// Whether any request of the first attempt arrived.
+    fn reached_voter(&self) -> bool {
+        let mut exchanges = self.attempts[0].exchanges.iter();
+        exchanges.any(|exchange| exchange.received.is_some() || exchange.decision.is_some())
+    }
 }
 
 impl Inquiry<'_> {
@@ -67,32 +90,37 @@ impl Inquiry<'_> {
         for gap in bars.iter().filter(|bar| bar.kind == BarKind::NoLeader && bar.to.is_none()) {
             let had_leader =
                 bars.iter().any(|bar| bar.kind == BarKind::Leader && bar.row == gap.row);
-            let mut servers = self.raft_servers();
-            servers.retain(|server| {
-                self.group((*server).into()) == gap.group
-                    && self.is_running_at_end(*server)
-                    && !self.is_played_by_test(*server)
-            });
+            let servers = self.possible_leaders(gap);
             if servers.is_empty() || (had_leader && self.length(gap) < MIN_STALL_NS) {
                 continue;
             }
 
             let scope = gap.group.map_or_else(String::new, |group| format!(" in {group}"));
             let cause = self.describe_obstacle(&servers, gap.from);
-            return Some(match had_leader {
-                true => format!(
-                    "There has been no leader{scope} since {}. {cause}",
-                    self.time(gap.from)
-                ),
-                false => format!("No leader was ever elected{scope}. {cause}"),
-            });
+            if !had_leader {
+                return Some(format!("No leader was ever elected{scope}. {cause}"));
+            }
+            let since = self.time(gap.from);
+            return Some(format!("There has been no leader{scope} since {since}. {cause}"));
         }
         None
+    }
+
+    /// Returns the servers that could have ended a time without a leader.
+    fn possible_leaders(&self, gap: &Bar) -> Vec<Server> {
+        let mut servers = self.raft_servers();
+        servers.retain(|server| {
+            self.group((*server).into()) == gap.group
+                && self.is_running_at_end(*server)
+                && !self.is_played_by_test(*server)
+        });
+        servers
     }
 
     /// Describes the most frequent attempt of these servers from position `since` on. If that
     /// reached no voter while most servers did not even try, describes their timers instead.
     fn describe_obstacle(&self, servers: &[Server], since: usize) -> String {
+        // Go backwards, so that `max_by_key` prefers the lowest server if folds are equal.
         let mut folds = Vec::new();
         let mut idle = Vec::new();
         for server in servers.iter().rev() {
@@ -103,21 +131,23 @@ impl Inquiry<'_> {
             folds.extend(own);
         }
 
-        let reached_voter = |fold: &Fold<'_>| {
-            let mut exchanges = fold.attempts[0].exchanges.iter();
-            exchanges.any(|exchange| exchange.received.is_some() || exchange.decision.is_some())
-        };
-        let fold = folds.iter().max_by_key(|fold| (reached_voter(fold), fold.attempts.len()));
-        let Some(fold) = fold.filter(|fold| reached_voter(fold) || idle.len() * 2 <= servers.len())
-        else {
-            let names: Vec<String> = idle.iter().map(Server::to_string).collect();
-            let timer = self.describe_timer(idle[0], since);
-            return format!("{} did not ask for votes in that time. {timer}", join_and(&names));
-        };
+        let most_are_idle = idle.len() * 2 > servers.len();
+        match folds.iter().max_by_key(|fold| (fold.reached_voter(), fold.attempts.len())) {
+            Some(fold) if fold.reached_voter() || !most_are_idle => {
+                self.describe_failed_attempts(fold, &folds)
+            }
+            _ => {
+                let names: Vec<String> = idle.iter().map(Server::to_string).collect();
+                let timer = self.describe_timer(idle[0], since);
+                format!("{} did not ask for votes in that time. {timer}", join_and(&names))
+            }
+        }
+    }
 
-        // The candidate may have made other attempts, before or after these.
-        let candidate = fold.attempts[0].candidate;
-        let own = folds.iter().filter(|other| other.attempts[0].candidate == candidate);
+    /// Counts a candidate's attempts in all `folds`, and says how those in `fold` went.
+    fn describe_failed_attempts(&self, fold: &Fold<'_>, folds: &[Fold<'_>]) -> String {
+        let candidate = fold.candidate();
+        let own = folds.iter().filter(|other| other.candidate() == candidate);
         let total: usize = own.map(|other| other.attempts.len()).sum();
         let article = if fold.attempts.len() == 1 { "the " } else { "" };
         let mut sentences = vec![
@@ -136,20 +166,22 @@ impl Inquiry<'_> {
     /// Folds a server's attempts from position `since` on. A pre-vote that passes is left out,
     /// because its election follows.
     fn fold_attempts(&self, server: Server, since: usize) -> Vec<Fold<'_>> {
-        let mut folds: IndexMap<_, Fold<'_>> = IndexMap::new();
+        let mut folds: IndexMap<FoldKey, Fold<'_>> = IndexMap::new();
         let mut wins = 0;
         for attempt in self.attempts.iter().filter(|attempt| attempt.start >= since) {
             let is_same_group = self.group(attempt.candidate.into()) == self.group(server.into());
-            wins += usize::from(is_same_group && attempt.ending() == Some(Ending::Won));
+            if is_same_group && attempt.ending() == Some(Ending::Won) {
+                wins += 1;
+            }
             if attempt.candidate != server || attempt.ending() == Some(Ending::Passed) {
                 continue;
             }
 
-            // Attempts fold even if they end in different terms.
+            // Leave the terms out of the outcome, so that attempts in different terms can fold.
             let outcome = self.describe_outcome(attempt, &[]);
             let responses = self.responses(attempt);
-            let labels: Vec<String> = responses.iter().map(Voters::label).collect();
-            let key = (wins, attempt.is_pre_vote, outcome, labels);
+            let labels = responses.iter().map(Voters::label).collect();
+            let key = FoldKey { wins, phase: attempt.phase, outcome, responses: labels };
             let fold = folds.entry(key).or_insert(Fold { attempts: Vec::new(), responses });
             fold.attempts.push(attempt);
         }
@@ -167,8 +199,11 @@ impl Inquiry<'_> {
     fn describe_fold(&self, fold: &Fold<'_>) -> String {
         let mut end_terms = Vec::new();
         for attempt in &fold.attempts {
-            let state = attempt.end.and_then(|(end, _)| self.records[end].state);
-            end_terms.extend(state.map(|state| state.term));
+            if let Some(end) = attempt.end
+                && let Some(state) = self.records[end.position].state
+            {
+                end_terms.push(state.term);
+            }
         }
         self.describe_outcome(fold.attempts[0], &end_terms)
     }
@@ -193,16 +228,17 @@ impl Inquiry<'_> {
         text
     }
 
+    /// Says how an attempt ended and, unless it was won, how many votes the candidate had.
     fn describe_outcome(&self, attempt: &Attempt, end_terms: &[Term]) -> String {
         let ending = match attempt.end {
-            Some((_, Ending::Won | Ending::Passed)) => return "won".to_owned(),
-            Some((_, Ending::TimedOut)) => "timed out".to_owned(),
-            Some((_, Ending::Repeated)) => "started over".to_owned(),
-            Some((end, Ending::Followed(leader))) => {
-                self.describe_step_down(end, leader, end_terms)
-            }
-            Some((_, Ending::Stopped)) => "went down".to_owned(),
             None => "was still waiting when the trace ended".to_owned(),
+            Some(End { position, ending }) => match ending {
+                Ending::Won | Ending::Passed => return "won".to_owned(),
+                Ending::TimedOut => "timed out".to_owned(),
+                Ending::Repeated => "started over".to_owned(),
+                Ending::Followed(leader) => self.describe_step_down(position, leader, end_terms),
+                Ending::Stopped => "went down".to_owned(),
+            },
         };
 
         // Without records of messages, nothing shows which votes the candidate had received.
@@ -211,11 +247,8 @@ impl Inquiry<'_> {
         if voters.is_empty() || !has_messages || self.is_played_by_test(attempt.candidate) {
             return ending;
         }
-        let has_voted = |voter: &&Server| match attempt.best_exchange(**voter) {
-            Some(exchange) => attempt.counts(exchange),
-            None => **voter == attempt.candidate && attempt.has_own_vote,
-        };
-        let votes = voters.iter().filter(has_voted).count();
+
+        let votes = voters.iter().filter(|voter| has_vote_of(attempt, **voter)).count();
         let quorum = voters.len() / 2 + 1;
         if votes >= quorum {
             format!("{ending}, although it had {votes} of {} votes, a majority", voters.len())
@@ -225,9 +258,20 @@ impl Inquiry<'_> {
     }
 }
 
+/// Whether the candidate had this server's vote when the attempt ended.
+fn has_vote_of(attempt: &Attempt, voter: Server) -> bool {
+    match attempt.best_exchange(voter) {
+        Some(exchange) => attempt.counts(exchange),
+        None => voter == attempt.candidate && attempt.has_own_vote,
+    }
+}
+
 /// Names a fold's attempts: `election for term 3`, `9 pre-votes for term 2`.
 fn name_attempts(fold: &Fold<'_>) -> String {
-    let noun = if fold.attempts[0].is_pre_vote { "pre-vote" } else { "election" };
+    let noun = match fold.attempts[0].phase {
+        Phase::PreVote => "pre-vote",
+        Phase::Election => "election",
+    };
     let terms: Vec<Term> = fold.attempts.iter().map(|attempt| attempt.term).collect();
     match fold.attempts.len() {
         1 => format!("{noun} for {}", format_terms(&terms)),

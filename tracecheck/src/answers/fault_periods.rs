@@ -30,6 +30,14 @@ pub(crate) struct FaultPeriod {
     since: u64,
 }
 
+/// The index and the time of a record.
+#[derive(Clone, Copy)]
+struct Moment {
+    index: usize,
+    t_ns: u64,
+}
+
+/// Collects the periods from the records of a run.
 #[derive(Default)]
 pub(crate) struct Faults {
     servers: Vec<Server>,
@@ -49,36 +57,37 @@ impl Faults {
 
     /// Adds the record with this index.
     pub(crate) fn add(&mut self, index: usize, record: &Record) {
-        let now = (index, record.t_ns);
-        // The start of an incarnation may be in a file that was deleted.
-        if let Some(server) = record.server()
-            && self
-                .incarnations
-                .insert(server, record.at.inc)
-                .is_some_and(|inc| inc < record.at.inc)
-        {
-            self.set(now, (server, Fault::Down), None);
+        let now = Moment { index, t_ns: record.t_ns };
+
+        // Any record of a new incarnation shows that its server is up again. The record of the
+        // start itself may be in a file that was deleted.
+        if let Some(server) = record.server() {
+            let previous = self.incarnations.insert(server, record.at.inc);
+            if previous.is_some_and(|inc| inc < record.at.inc) {
+                self.end(now, server, Fault::Down);
+            }
         }
+
         match record.event {
             Event::Crash { server_id } => {
-                self.set(now, (server_id, Fault::Paused), None);
-                self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
+                self.end(now, server_id, Fault::Paused);
+                self.begin(now, server_id, Fault::Down, "down".to_owned());
             }
             Event::Logged { .. } => {
                 if let Some(KitEvent::Gone { server }) = KitEvent::decode(&record.event) {
-                    self.set(now, (server, Fault::Down), Some("gone for good".to_owned()));
+                    self.begin(now, server, Fault::Down, "gone for good".to_owned());
                 }
             }
-            Event::ServerStart { server_id } => self.set(now, (server_id, Fault::Down), None),
+            Event::ServerStart { server_id } => self.end(now, server_id, Fault::Down),
             Event::NodeStart {} => {
                 if let Some(server) = record.server() {
-                    self.set(now, (server, Fault::Down), None);
+                    self.end(now, server, Fault::Down);
                 }
             }
             Event::Pause { server_id } => {
-                self.set(now, (server_id, Fault::Paused), Some("paused".to_owned()));
+                self.begin(now, server_id, Fault::Paused, "paused".to_owned());
             }
-            Event::Resume { server_id } => self.set(now, (server_id, Fault::Paused), None),
+            Event::Resume { server_id } => self.end(now, server_id, Fault::Paused),
             Event::Cut { from, to } => {
                 self.cut.insert((from, to));
                 self.update_links(now, [from, to]);
@@ -91,64 +100,70 @@ impl Faults {
         }
     }
 
-    fn update_links(&mut self, now: (usize, u64), ends: [Server; 2]) {
+    /// Updates the periods of both ends of a link that was cut or healed.
+    fn update_links(&mut self, now: Moment, ends: [Server; 2]) {
         for server in ends {
-            let text = self.describe_cuts(server);
-            self.set(now, (server, Fault::Cut), text);
+            match self.describe_cuts(server) {
+                Some(text) => self.begin(now, server, Fault::Cut, text),
+                None => self.end(now, server, Fault::Cut),
+            }
         }
     }
 
     /// Describes a server's cut links; `None` if there are none.
     fn describe_cuts(&self, server: Server) -> Option<String> {
-        let others = || self.servers.iter().copied().filter(|other| *other != server);
-        let cut_incoming: Vec<Server> =
-            others().filter(|other| self.cut.contains(&(*other, server))).collect();
-        let cut_outgoing: Vec<Server> =
-            others().filter(|other| self.cut.contains(&(server, *other))).collect();
-        let names = |servers: &[Server]| {
-            let names: Vec<String> = servers.iter().map(Server::to_string).collect();
-            if servers.len() > 1 && servers.len() == others().count() {
-                "all".to_owned()
-            } else {
-                join_and(&names)
+        let mut peer_count = 0;
+        let mut incoming = Vec::new();
+        let mut outgoing = Vec::new();
+        for &peer in self.servers.iter().filter(|peer| **peer != server) {
+            peer_count += 1;
+            if self.cut.contains(&(peer, server)) {
+                incoming.push(peer);
             }
-        };
-        match (&cut_incoming[..], &cut_outgoing[..]) {
-            ([], []) => None,
-            (cut_incoming, cut_outgoing) if cut_incoming == cut_outgoing => {
-                Some(format!("cut off from {}", names(cut_incoming)))
+            if self.cut.contains(&(server, peer)) {
+                outgoing.push(peer);
             }
-            ([], cut_outgoing) => Some(format!("cannot reach {}", names(cut_outgoing))),
-            (cut_incoming, []) => Some(format!("receives nothing from {}", names(cut_incoming))),
-            (cut_incoming, cut_outgoing) => Some(format!(
-                "receives nothing from {}, cannot reach {}",
-                names(cut_incoming),
-                names(cut_outgoing)
-            )),
         }
+        if incoming.is_empty() && outgoing.is_empty() {
+            return None;
+        }
+        if incoming == outgoing {
+            return Some(format!("cut off from {}", name_peers(&incoming, peer_count)));
+        }
+
+        let mut parts = Vec::new();
+        if !incoming.is_empty() {
+            parts.push(format!("receives nothing from {}", name_peers(&incoming, peer_count)));
+        }
+        if !outgoing.is_empty() {
+            parts.push(format!("cannot reach {}", name_peers(&outgoing, peer_count)));
+        }
+        Some(parts.join(", "))
     }
 
-    /// Sets the current description of a server's fault. `None` ends the fault.
-    fn set(&mut self, (index, time): (usize, u64), link: (Server, Fault), text: Option<String>) {
-        if let Some(period) = self.current.get_mut(&link) {
-            match text {
-                Some(text) if period.text == text => return,
-                Some(text) if period.since == time => return period.text = text,
-                _ => {}
-            }
-        }
-        if let Some(period) = self.current.remove(&link)
-            && period.since != time
-            && index > 0
+    /// Begins a period with this description, and ends the server's previous one of this kind.
+    fn begin(&mut self, now: Moment, server: Server, fault: Fault, text: String) {
+        // Continue the current period if nothing has changed, or if it began at this very time.
+        if let Some(period) = self.current.get_mut(&(server, fault))
+            && (period.text == text || period.since == now.t_ns)
         {
-            self.ended.push(FaultPeriod { to: Some(index), ..period });
+            period.text = text;
+            return;
         }
-        if let Some(text) = text {
-            let (server, fault) = link;
-            self.current.insert(
-                link,
-                FaultPeriod { server, fault, from: index, to: None, text, since: time },
-            );
+
+        self.end(now, server, fault);
+        let period =
+            FaultPeriod { server, fault, from: now.index, to: None, text, since: now.t_ns };
+        self.current.insert((server, fault), period);
+    }
+
+    /// Ends a server's current period of this kind, if it has one.
+    fn end(&mut self, now: Moment, server: Server, fault: Fault) {
+        let Some(period) = self.current.remove(&(server, fault)) else { return };
+        // Drop a period that took no time, or that is over by the first record. Records before
+        // the first one also have index 0.
+        if period.since != now.t_ns && now.index > 0 {
+            self.ended.push(FaultPeriod { to: Some(now.index), ..period });
         }
     }
 
@@ -159,4 +174,13 @@ impl Faults {
         periods.sort_by_key(|period| (period.from, period.server, period.fault));
         periods
     }
+}
+
+/// Names some of a server's `peer_count` peers: `s2 and s3`, or `all`.
+fn name_peers(peers: &[Server], peer_count: usize) -> String {
+    if peers.len() > 1 && peers.len() == peer_count {
+        return "all".to_owned();
+    }
+    let names: Vec<String> = peers.iter().map(Server::to_string).collect();
+    join_and(&names)
 }

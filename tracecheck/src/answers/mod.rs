@@ -33,6 +33,8 @@ pub use difference::{Comparison, Difference, first_difference};
 
 /// Printed times are rounded down to a multiple of this.
 const PRINTED_RESOLUTION_NS: u64 = 100_000;
+/// Text is not wrapped to fewer characters than this, however narrow the terminal is.
+const MIN_TEXT_WIDTH: usize = 20;
 
 /// The answer to one question.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,8 +81,9 @@ impl Answer {
             let mut head =
                 format!("{:>9} {:<stamp_width$} {indent}", line.time, line.at.to_string());
             let margin = head.len();
-            for part in wrap(&line.text, width.saturating_sub(margin).max(20)) {
-                out += &format!("{:<margin$}{part}\n", std::mem::take(&mut head));
+            for part in wrap(&line.text, width.saturating_sub(margin).max(MIN_TEXT_WIDTH)) {
+                out += &format!("{head:<margin$}{part}\n");
+                head.clear();
             }
         }
         out
@@ -187,7 +190,8 @@ impl<'a> Inquiry<'a> {
         let mut undelivered = FxHashMap::default();
         let lost_messages = lost_messages(records, &causes);
         for message in &lost_messages {
-            undelivered.insert(message.sent, message.lost.filter(|_| message.is_certain));
+            let loss = if message.is_certain { message.lost } else { None };
+            undelivered.insert(message.sent, loss);
         }
         Inquiry {
             header,
@@ -215,6 +219,7 @@ impl<'a> Inquiry<'a> {
         }
     }
 
+    /// Creates a line of evidence that cites the record at this position.
     fn line(&self, position: usize, text: String) -> Line {
         let Record { at, t_ns, .. } = self.records[position];
         let time = if self.has_line_numbers { t_ns.to_string() } else { format_seconds(t_ns) };
@@ -259,8 +264,8 @@ impl<'a> Inquiry<'a> {
         latest.map_or(&[], |(_, voters)| voters)
     }
 
-    /// Such a server does not record what it receives. A project's header also lists its servers as
-    /// scripted, but has no voters.
+    /// Whether the test simulates this server. Such a server does not record what it receives. A
+    /// project's header also lists its servers as scripted, but has no voters.
     fn is_played_by_test(&self, server: Server) -> bool {
         self.header.scripted.contains(&server) && !self.header.voters.is_empty()
     }
@@ -274,6 +279,8 @@ impl<'a> Inquiry<'a> {
     /// Like `describe_loss`, for a sentence about `count` messages with the same outcome.
     fn describe_losses(&self, sent: usize, receiver: Node, count: usize) -> Option<String> {
         let (was, has) = if count == 1 { ("was", "has") } else { ("were", "have") };
+
+        // Give the reason if a record has one.
         let loss = self.undelivered.get(&sent)?.map(|lost| &self.records[lost].event);
         if let Some(Event::Lost { why, .. }) = loss {
             // The simulator records a loss if the receiver has no handler, but that is not a fault.
@@ -284,6 +291,7 @@ impl<'a> Inquiry<'a> {
             return Some(format!("{was} lost ({})", escape_control(why)));
         }
 
+        // Otherwise, mention it if the receiver was down or paused when the message was sent.
         let fault = self.faults.iter().find(|period| {
             period.fault != Fault::Cut
                 && Node::from(period.server) == receiver

@@ -13,6 +13,27 @@ const MAX_DESCRIBED_ENTRIES: usize = 3;
 /// How many records back a server's role is looked for.
 const MAX_STATE_DISTANCE: usize = 10_000;
 
+/// Identifies a log entry. A client may try several groups, each with its own log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct EntryKey {
+    group: Option<GroupId>,
+    index: Index,
+    term: Term,
+}
+
+impl EntryKey {
+    fn is_among(self, entries: &[EntryId]) -> bool {
+        entries.iter().any(|&EntryId(index, term, _)| index == self.index && term == self.term)
+    }
+}
+
+/// The result of an operation, and the record that has it.
+#[derive(Clone, Copy)]
+pub(super) struct Completion<'a> {
+    pub(super) position: usize,
+    pub(super) outcome: &'a KvOutcome,
+}
+
 /// A log entry that holds the operation.
 #[derive(Default)]
 struct Entry {
@@ -37,8 +58,7 @@ struct Journey {
     /// The lines, by the position of their records.
     steps: BTreeMap<usize, Line>,
     attempts: u64,
-    /// A client may try several groups, each with its own log.
-    entries: IndexMap<(Option<GroupId>, Index, Term), Entry>,
+    entries: IndexMap<EntryKey, Entry>,
     /// The position of each entry's first execution, or `None` if the service refused it.
     executions: BTreeMap<(Option<GroupId>, Index), Option<usize>>,
     /// Each server's last forward or result, whose message is the next that it sends.
@@ -82,8 +102,8 @@ impl Inquiry<'_> {
         }
 
         let mut fates = Vec::new();
-        for ((_, index, term), entry) in &entries {
-            fates.push(self.describe_fate(journey, (*index, *term), entry));
+        for (key, entry) in &entries {
+            fates.push(self.describe_fate(journey, *key, entry));
         }
         if fates.len() <= MAX_DESCRIBED_ENTRIES {
             return fates;
@@ -107,8 +127,7 @@ impl Inquiry<'_> {
             return Some("The service refused to execute it.".to_owned());
         };
 
-        let (_, result) = self.extent(op);
-        if result.is_some_and(|(_, outcome)| outcome.is_ok()) {
+        if self.completion(op).is_some_and(|completion| completion.outcome.is_ok()) {
             return None;
         }
         let node = self.records[*position].at.node;
@@ -160,33 +179,42 @@ impl Inquiry<'_> {
         self.has_states && self.subjects.call(op).is_some_and(|call| !call.is_get())
     }
 
-    /// Returns the first record of an operation, and the result that the same node recorded for it.
-    /// That node is its client, or else the server that it reached first.
-    pub(super) fn extent(&self, op: Op) -> (usize, Option<(usize, &KvOutcome)>) {
+    /// Returns the position of an operation's invocation, or else of its first record.
+    pub(super) fn start_of(&self, op: Op) -> usize {
         let positions = &self.operations[&op];
-        let is_invocation = |at: &&usize| matches!(self.records[**at].event, Event::Invoke { .. });
-        let start = *positions.iter().find(is_invocation).unwrap_or(&positions[0]);
+        for &position in positions {
+            if matches!(self.records[position].event, Event::Invoke { .. }) {
+                return position;
+            }
+        }
+        positions[0]
+    }
 
-        let mut result = None;
-        for position in positions {
-            let record = &self.records[*position];
+    /// Returns the result that the client recorded, or else the last one on the node where the
+    /// operation starts. Without a trace of the client, that is the server that it reached first.
+    pub(super) fn completion(&self, op: Op) -> Option<Completion<'_>> {
+        let origin = self.records[self.start_of(op)].at.node;
+        let mut completion = None;
+        for &position in &self.operations[&op] {
+            let record = &self.records[position];
             match &record.event {
-                Event::Return { outcome, .. } => return (start, Some((*position, outcome))),
+                Event::Return { outcome, .. } => return Some(Completion { position, outcome }),
                 Event::PutResult { outcome, .. } | Event::GetResult { outcome, .. }
-                    if record.at.node == self.records[start].at.node =>
+                    if record.at.node == origin =>
                 {
-                    result = Some((*position, outcome));
+                    completion = Some(Completion { position, outcome });
                 }
                 _ => {}
             }
         }
-        (start, result)
+        completion
     }
 
+    /// Says whether the operation has returned, after how long, and with which outcome.
     fn describe_return(&self, op: Op) -> String {
-        let (start, result) = self.extent(op);
+        let start = self.start_of(op);
         let is_invoked = matches!(self.records[start].event, Event::Invoke { .. });
-        let Some((end, outcome)) = result else {
+        let Some(Completion { position: end, outcome }) = self.completion(op) else {
             let waited = self.format_duration(self.elapsed(start, self.records.len() - 1));
             let state = if is_invoked { "has not returned" } else { "has no recorded result" };
             return format!("It {state} when the trace ends, {waited} later.");
@@ -202,6 +230,7 @@ impl Inquiry<'_> {
         }
     }
 
+    /// Adds the line for a record on the operation's way to the servers or back.
     fn follow_request(&self, journey: &mut Journey, position: usize) {
         let record = &self.records[position];
         let node = record.at.node;
@@ -247,7 +276,9 @@ impl Inquiry<'_> {
                     outcome = format!(": {}", shorten(result));
                     journey.steps.remove(&earlier);
                 }
-                _ if kind == KvKind::Forward => drop(journey.steps.remove(&earlier)),
+                _ if kind == KvKind::Forward => {
+                    journey.steps.remove(&earlier);
+                }
                 _ => {}
             }
         }
@@ -311,7 +342,8 @@ impl Inquiry<'_> {
 
     fn follow_write(&self, journey: &mut Journey, position: usize, index: Index, term: Term) {
         let node = self.records[position].at.node;
-        let entry = journey.entries.entry((self.group(node), index, term)).or_default();
+        let key = EntryKey { group: self.group(node), index, term };
+        let entry = journey.entries.entry(key).or_default();
         let is_first = entry.writes.is_empty();
         entry.writes.entry(node).or_insert(position);
         if is_first {
@@ -322,7 +354,8 @@ impl Inquiry<'_> {
 
     fn follow_commit(&self, journey: &mut Journey, position: usize, index: Index, term: Term) {
         let node = self.records[position].at.node;
-        let entry = journey.entries.entry((self.group(node), index, term)).or_default();
+        let key = EntryKey { group: self.group(node), index, term };
+        let entry = journey.entries.entry(key).or_default();
         if entry.committed.is_none() {
             entry.committed = Some(position);
             let text = format!("{node} commits entry {index}");
@@ -342,17 +375,17 @@ impl Inquiry<'_> {
         if journey.executions.contains_key(&key) {
             return;
         }
-        journey.executions.insert(key, outcome.is_ok().then_some(position));
+        journey.executions.insert(key, if outcome.is_ok() { Some(position) } else { None });
         let text = format!("{node} executes entry {index}: {}", shorten(outcome));
         journey.add_detail(position, self.line(position, text));
     }
 
     /// Adds the overwrites of an entry to the journey, and says how the entry ended.
-    fn describe_fate(&self, journey: &mut Journey, id: (Index, Term), entry: &Entry) -> String {
-        let (index, term) = id;
+    fn describe_fate(&self, journey: &mut Journey, key: EntryKey, entry: &Entry) -> String {
+        let EntryKey { index, term, .. } = key;
         let mut overwriters = Vec::new();
         for (node, written) in &entry.writes {
-            let Some(position) = self.find_overwrite(*node, *written, id) else { continue };
+            let Some(position) = self.find_overwrite(*node, *written, key) else { continue };
             let text = format!("{node} loses entry {index}: it {}", self.phrase(position));
             journey.add_detail(position, Line { is_setback: true, ..self.line(position, text) });
             overwriters.push(node.to_string());
@@ -362,53 +395,51 @@ impl Inquiry<'_> {
         if let Some(position) = entry.committed {
             return format!("{name} was committed at {}.", self.time(position));
         }
-        let rival = self.find_rival_commit(entry, id);
-        if let Some(position) = rival {
-            let node = self.records[position].at.node;
-            let text = format!("{node} commits a different entry at index {index}");
-            journey.add_detail(position, Line { is_setback: true, ..self.line(position, text) });
-        }
+
+        // Only the commit of another entry at its index proves that it will never be committed.
         let servers = join_and(&overwriters);
-        match (overwriters.is_empty(), rival) {
-            (false, Some(_)) => {
-                format!("{name} was overwritten on {servers}, and never committed.")
-            }
-            (false, None) => format!("{name} was overwritten on {servers}; no commit is recorded."),
-            (true, Some(_)) => {
-                format!("{name} lost its index to another entry, which was committed.")
-            }
-            (true, None) => {
+        let Some(position) = self.find_rival_commit(entry, key) else {
+            if overwriters.is_empty() {
                 let copies = pluralize(entry.writes.len() as u64, "server");
-                format!("{name} was written on {copies}; no commit is recorded.")
+                return format!("{name} was written on {copies}; no commit is recorded.");
             }
+            return format!("{name} was overwritten on {servers}; no commit is recorded.");
+        };
+
+        let node = self.records[position].at.node;
+        let text = format!("{node} commits a different entry at index {index}");
+        journey.add_detail(position, Line { is_setback: true, ..self.line(position, text) });
+        if overwriters.is_empty() {
+            format!("{name} lost its index to another entry, which was committed.")
+        } else {
+            format!("{name} was overwritten on {servers}, and never committed.")
         }
     }
 
-    /// Returns the write that removes an entry, unless a crash or a snapshot removed it first.
-    fn find_overwrite(&self, node: Node, written: usize, id: (Index, Term)) -> Option<usize> {
-        let (index, term) = id;
-        let (position, overwrite) =
-            self.overwrites.range(written + 1..).find(|(position, it)| {
-                self.records[**position].at.node == node
-                    && (it.first.0..=it.last.0).contains(&index)
-            })?;
-        let holds_entry = |entries: &[EntryId]| entries.iter().any(|it| (it.0, it.1) == id);
-        let was_gone = self.records[written + 1..*position].iter().any(|record| {
-            record.at.node == node
-                && match &record.event {
-                    Event::Restored { entries, .. } => !holds_entry(entries),
-                    Event::LogWrite { from, entries, .. } => {
-                        (1..=index).contains(from) && !holds_entry(entries)
-                    }
-                    _ => false,
-                }
-        });
-        let has_term = overwrite.first.1 <= term && term <= overwrite.last.1;
-        (has_term && !was_gone).then_some(*position)
+    /// Returns the write that removes an entry which `node` wrote at position `written`, unless a
+    /// crash or a snapshot removed it first.
+    fn find_overwrite(&self, node: Node, written: usize, key: EntryKey) -> Option<usize> {
+        // Find the node's next write that removes this index, and check the term.
+        let mut later = self.overwrites.range(written + 1..);
+        let (&position, overwrite) = later.find(|(position, overwrite)| {
+            self.records[**position].at.node == node && overwrite.indexes().contains(&key.index)
+        })?;
+        if !overwrite.terms().contains(&key.term) {
+            return None;
+        }
+
+        // Check that the entry stayed in the log until then.
+        for record in &self.records[written + 1..position] {
+            if record.at.node == node && drops_entry(&record.event, key) {
+                return None;
+            }
+        }
+        Some(position)
     }
 
     /// Returns the first commit of another entry at this entry's index, in the same group.
-    fn find_rival_commit(&self, entry: &Entry, (index, term): (Index, Term)) -> Option<usize> {
+    fn find_rival_commit(&self, entry: &Entry, key: EntryKey) -> Option<usize> {
+        let EntryKey { index, term, .. } = key;
         let group = self.group(*entry.writes.keys().next()?);
         self.records.iter().position(|record| match record.event {
             Event::CoordCommit { index: other, entry_term, .. } => {
@@ -422,6 +453,17 @@ impl Inquiry<'_> {
 impl Journey {
     fn add_detail(&mut self, position: usize, line: Line) {
         self.steps.entry(position).or_insert(Line { is_detail: true, ..line });
+    }
+}
+
+/// Whether an event restores or rewrites its server's log without this entry.
+fn drops_entry(event: &Event, key: EntryKey) -> bool {
+    match event {
+        Event::Restored { entries, .. } => !key.is_among(entries),
+        Event::LogWrite { from, entries, .. } => {
+            (1..=key.index).contains(from) && !key.is_among(entries)
+        }
+        _ => false,
     }
 }
 
@@ -439,7 +481,10 @@ fn describe_forwards(messages: &[Message]) -> Option<String> {
             _ => format!("{count} times from {from} to {to}"),
         });
     }
-    (!routes.is_empty()).then(|| format!("It was forwarded {}.", join_and(&routes)))
+    if routes.is_empty() {
+        return None;
+    }
+    Some(format!("It was forwarded {}.", join_and(&routes)))
 }
 
 /// Merges consecutive lines with the same text.

@@ -1,7 +1,7 @@
 //! How did the voters respond to an attempt to become the leader?
 
 use super::Inquiry;
-use super::attempts::{Attempt, Ending, Exchange};
+use super::attempts::{Attempt, Decision, Ending, Exchange, Phase};
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
 use tracecheck_judge::wording::{describe_log_end, join_and};
@@ -91,7 +91,7 @@ impl Inquiry<'_> {
 
     /// Returns the position of the record that shows how far a request got, and how far that is.
     fn response(&self, attempt: &Attempt, exchange: &Exchange) -> (usize, Response) {
-        let Some((decided, is_granted)) = exchange.decision else {
+        let Some(Decision { position: decided, is_granted }) = exchange.decision else {
             let sent = exchange.sent.unwrap_or(attempt.start);
             return match (exchange.received, self.describe_loss(sent, exchange.voter.into())) {
                 (Some(received), _) => (received, Response::Ignored),
@@ -99,9 +99,10 @@ impl Inquiry<'_> {
                 (None, None) => (sent, Response::Unknown),
             };
         };
-        let refusal = (!is_granted).then(|| self.describe_refusal(attempt, decided));
+        let refusal = if is_granted { None } else { Some(self.describe_refusal(attempt, decided)) };
 
-        // A winner did not need the votes that came late.
+        // Find out why the candidate did not get the reply in time. Lateness is no problem for a
+        // winner, which did not need those votes.
         let has_won = attempt.ending() == Some(Ending::Won);
         let is_late = |position: usize| !has_won && !attempt.is_in_time(position);
         let loss =
@@ -149,7 +150,7 @@ impl Inquiry<'_> {
     ) -> String {
         let candidate = attempt.candidate;
         match reason {
-            RejectReason::HigherTerm if attempt.is_pre_vote => {
+            RejectReason::HigherTerm if attempt.phase == Phase::PreVote => {
                 "already in that term or a later one".to_owned()
             }
             RejectReason::HigherTerm => "already in a later term".to_owned(),

@@ -6,14 +6,23 @@ use indexmap::IndexMap;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_judge::wording::{join_and, pluralize};
-use tracecheck_schema::{Event, Index, Node, Op, Server};
+use tracecheck_schema::{EntryId, Event, Index, Node, Op, Server};
 
 /// The number of overwrites that a summary lists, and of operations for each.
 const MAX_OVERWRITES: usize = 10;
 
+/// A fault that several servers had at the same time, as those on one side of a partition do.
+struct SharedFault {
+    bar: Bar,
+    servers: BTreeSet<Server>,
+}
+
+/// The operations in a server's log, by index.
+type LoggedOperations = BTreeMap<Index, Op>;
+
 impl Inquiry<'_> {
-    /// Summarizes the leaders, faults, overwrites and operations of the run, leaving out what it does
-    /// not have. Lists at most `max_operations`: those that did not succeed, then the slowest.
+    /// Summarizes the leaders, faults, overwrites and operations of the run, leaving out what it
+    /// does not have. Lists at most `max_operations`: those that did not succeed, then the slowest.
     pub fn summary(&self, max_operations: usize) -> Vec<Answer> {
         let answers = [
             self.summarize_leaders(),
@@ -26,6 +35,9 @@ impl Inquiry<'_> {
 
     fn summarize_leaders(&self) -> Option<Answer> {
         let mut bars = self.leadership_bars();
+        if bars.is_empty() {
+            return None;
+        }
         bars.sort_by_key(|bar| bar.from);
         let mut lines = Vec::new();
         for bar in &bars {
@@ -47,64 +59,46 @@ impl Inquiry<'_> {
             }
         }
         sentences.extend(self.missing_leader());
-        let title = "Leaders".to_owned();
-        (!bars.is_empty()).then(|| Answer { title, conclusion: sentences.join(" "), lines })
+        Some(Answer { title: "Leaders".to_owned(), conclusion: sentences.join(" "), lines })
     }
 
     fn summarize_faults(&self) -> Option<Answer> {
-        // A partition gives all servers on one side the same period.
-        let mut alike: IndexMap<_, (Bar, BTreeSet<Server>)> = IndexMap::new();
+        // Write one line for all faults with the same start, length and label.
+        let mut faults: IndexMap<_, SharedFault> = IndexMap::new();
         for bar in self.fault_bars() {
             let key = (self.records[bar.from].t_ns, self.length(&bar), bar.label.clone());
             let server = bar.server;
-            alike.entry(key).or_insert((bar, BTreeSet::new())).1.extend(server);
+            let fault = faults.entry(key).or_insert(SharedFault { bar, servers: BTreeSet::new() });
+            fault.servers.extend(server);
         }
         let mut lines = Vec::new();
-        for (bar, servers) in alike.values() {
+        for SharedFault { bar, servers } in faults.values() {
             let names: Vec<String> = servers.iter().map(Server::to_string).collect();
             lines.push(self.bar_line(bar, &format!("{}: {}", join_and(&names), bar.label)));
         }
 
         let is_loss = |event: &Event| matches!(event, Event::Lost { .. } | Event::RpcLost { .. });
         let losses = self.records.iter().filter(|record| is_loss(&record.event)).count();
+        if losses == 0 && lines.is_empty() {
+            return None;
+        }
         let conclusion = match losses {
             0 => String::new(),
             _ => format!("The trace records {}.", pluralize(losses as u64, "lost message")),
         };
-        let title = "Faults".to_owned();
-        (losses > 0 || !lines.is_empty()).then_some(Answer { title, conclusion, lines })
+        Some(Answer { title: "Faults".to_owned(), conclusion, lines })
     }
 
     fn summarize_overwrites(&self) -> Option<Answer> {
-        let (last, _) = self.overwrites.iter().take(MAX_OVERWRITES).next_back()?;
-        let mut logs: BTreeMap<Node, BTreeMap<Index, Op>> = BTreeMap::new();
+        // Replay the logs up to the last listed overwrite, to name the operations that each
+        // removes.
+        let last_listed = *self.overwrites.keys().take(MAX_OVERWRITES).next_back()?;
+        let mut logs: BTreeMap<Node, LoggedOperations> = BTreeMap::new();
         let mut lines = Vec::new();
-        for (position, record) in self.records[..=*last].iter().enumerate() {
-            let node = record.at.node;
-            let log = logs.entry(node).or_default();
-            if let Some(overwrite) = self.overwrites.get(&position) {
-                let removed = log.range(overwrite.first.0..=overwrite.last.0);
-                let mut ops: Vec<String> = removed.map(|(_, op)| op.to_string()).collect();
-                if ops.len() > MAX_OVERWRITES {
-                    ops.splice(MAX_OVERWRITES.., ["more".to_owned()]);
-                }
-                let mut text = format!("{node} {}", self.phrase(position));
-                if !ops.is_empty() {
-                    text += &format!(", which removes {}", join_and(&ops));
-                }
-                lines.push(self.line(position, text));
-            }
-
-            let (from, entries) = match &record.event {
-                Event::LogWrite { from: from @ 1.., entries, .. } => (*from, &entries[..]),
-                Event::Restored { entries, .. } => (0, &entries[..]),
-                Event::ServerStart { .. } => (0, &[][..]),
-                _ => continue,
-            };
-            log.split_off(&from);
-            for entry in entries {
-                log.extend(self.subjects.op_in_entry(entry.2).map(|op| (entry.0, op)));
-            }
+        for (position, record) in self.records[..=last_listed].iter().enumerate() {
+            let log = logs.entry(record.at.node).or_default();
+            lines.extend(self.overwrite_line(position, log));
+            self.update_log(log, &record.event);
         }
 
         let count = self.overwrites.len();
@@ -116,11 +110,46 @@ impl Inquiry<'_> {
         Some(Answer { title: "Overwritten entries".to_owned(), conclusion, lines })
     }
 
+    /// Returns the line for the record at this position, if it removes entries from `log`.
+    fn overwrite_line(&self, position: usize, log: &LoggedOperations) -> Option<Line> {
+        let removed = log.range(self.overwrites.get(&position)?.indexes());
+        let mut ops: Vec<String> = removed.map(|(_, op)| op.to_string()).collect();
+        if ops.len() > MAX_OVERWRITES {
+            ops.truncate(MAX_OVERWRITES);
+            ops.push("more".to_owned());
+        }
+
+        let mut text = format!("{} {}", self.records[position].at.node, self.phrase(position));
+        if !ops.is_empty() {
+            text += &format!(", which removes {}", join_and(&ops));
+        }
+        Some(self.line(position, text))
+    }
+
+    /// Applies an event to its server's log. A write replaces the log's end, and a restart all of
+    /// it.
+    fn update_log(&self, log: &mut LoggedOperations, event: &Event) {
+        let (from, entries): (Index, &[EntryId]) = match event {
+            Event::LogWrite { from, entries, .. } if *from > 0 => (*from, entries),
+            Event::Restored { entries, .. } => (0, entries),
+            Event::ServerStart { .. } => (0, &[]),
+            _ => return,
+        };
+        log.split_off(&from);
+        for &EntryId(index, _, digest) in entries {
+            if let Some(op) = self.subjects.op_in_entry(digest) {
+                log.insert(index, op);
+            }
+        }
+    }
+
     fn summarize_operations(&self, max_operations: usize) -> Option<Answer> {
         let mut bars = self.operation_bars();
         if bars.is_empty() {
             return None;
         }
+
+        // Count the operations by outcome.
         let mut counts = Vec::new();
         for (kind, words) in [
             (BarKind::Succeeded, "succeeded"),
@@ -136,6 +165,7 @@ impl Inquiry<'_> {
         let mut conclusion =
             format!("{}: {}.", pluralize(bars.len() as u64, "operation"), join_and(&counts));
 
+        // Sort the failures before the successes, and each from slowest to fastest.
         bars.sort_by_key(|bar| (bar.kind == BarKind::Succeeded, Reverse(self.length(bar))));
         let successes = &bars[bars.partition_point(|bar| bar.kind != BarKind::Succeeded)..];
         if let [slowest, _, ..] = successes {

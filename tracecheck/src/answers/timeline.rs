@@ -1,6 +1,7 @@
 //! The periods of a run: leaders, times without one, faults and operations.
 
 use super::Inquiry;
+use super::attempts::{Ending, Phase};
 use super::elections::format_terms;
 use super::operation::shorten;
 use serde::Serialize;
@@ -64,6 +65,7 @@ struct Leadership {
 impl Leadership {
     /// Notes the term that a server leads from this position on, if any.
     fn set(&mut self, server: Server, led_term: Option<Term>, position: usize) {
+        // If that is a change, end the server's current bar and begin its next one.
         let current = self.leaders.get(&server).map(|index| self.bars[*index].term);
         if current != led_term {
             if let Some(index) = self.leaders.remove(&server) {
@@ -77,12 +79,13 @@ impl Leadership {
             }
         }
 
-        if self.leaders.is_empty() && self.gap.is_none() {
-            self.gap = Some(self.bars.len());
-            self.bars.push(self.bar(BarKind::NoLeader, position, "no leader".to_owned()));
-        } else if !self.leaders.is_empty()
-            && let Some(index) = self.gap.take()
-        {
+        // Begin a gap when the last leader goes, and end it when a leader appears.
+        if self.leaders.is_empty() {
+            if self.gap.is_none() {
+                self.gap = Some(self.bars.len());
+                self.bars.push(self.bar(BarKind::NoLeader, position, "no leader".to_owned()));
+            }
+        } else if let Some(index) = self.gap.take() {
             self.bars[index].to = Some(position);
         }
     }
@@ -93,36 +96,56 @@ impl Leadership {
     }
 }
 
+/// What a record says about a server's leadership.
+struct Standing {
+    server: Server,
+    /// The term that the server leads; `None` if it is not the leader.
+    led_term: Option<Term>,
+}
+
+impl Standing {
+    /// Returns `None` if the record does not show whether a server leads.
+    fn of(record: &Record) -> Option<Standing> {
+        if let Event::Crash { server_id } = record.event {
+            return Some(Standing { server: server_id, led_term: None });
+        }
+        let server = record.server()?;
+        let led_term = match (&record.event, record.state) {
+            (Event::CoordElected { term, .. }, _) => Some(*term),
+            (_, Some(state)) if state.role == Role::Leader => Some(state.term),
+            (_, Some(_)) => None,
+            // Other recorders write no states, but these events also show that a server does not
+            // lead.
+            (
+                Event::ServerStart { .. } | Event::CoordStepDown { .. } | Event::Proposal { .. },
+                None,
+            ) => None,
+            (_, None) => return None,
+        };
+        Some(Standing { server, led_term })
+    }
+}
+
 impl Inquiry<'_> {
     /// Returns the periods in which a server considered itself the leader, and those in which none
     /// did, by cluster and then by time.
     pub(crate) fn leadership_bars(&self) -> Vec<Bar> {
         let mut clusters: BTreeMap<Option<GroupId>, Leadership> = BTreeMap::new();
         for (position, record) in self.records.iter().enumerate() {
-            let (server, led_term) = match (&record.event, record.server(), record.state) {
-                (&Event::Crash { server_id }, ..) => (server_id, None),
-                (&Event::CoordElected { term, .. }, Some(server), _) => (server, Some(term)),
-                (_, Some(server), Some(state)) => {
-                    (server, Some(state.term).filter(|_| state.role == Role::Leader))
-                }
-                (
-                    Event::ServerStart { .. }
-                    | Event::CoordStepDown { .. }
-                    | Event::Proposal { .. },
-                    Some(server),
-                    None,
-                ) => (server, None),
-                _ => continue,
-            };
+            let Some(Standing { server, led_term }) = Standing::of(record) else { continue };
             let group = self.group(server.into());
-            if is_raft(record) || clusters.contains_key(&group) {
-                let cluster =
-                    clusters.entry(group).or_insert(Leadership { group, ..Leadership::default() });
-                cluster.set(server, led_term, position);
-                // The first record of the winning step is only the arrival of the last vote.
-                if matches!(record.event, Event::CoordElected { .. }) {
-                    cluster.bars[cluster.leaders[&server]].from = position;
-                }
+            // Crashes and starts alone do not show that a group runs Raft.
+            if !is_raft(record) && !clusters.contains_key(&group) {
+                continue;
+            }
+
+            let cluster =
+                clusters.entry(group).or_insert(Leadership { group, ..Leadership::default() });
+            cluster.set(server, led_term, position);
+            // Start a leader's bar at its CoordElected. The first record with the leader's state
+            // is only the arrival of the last vote.
+            if matches!(record.event, Event::CoordElected { .. }) {
+                cluster.bars[cluster.leaders[&server]].from = position;
             }
         }
 
@@ -136,14 +159,15 @@ impl Inquiry<'_> {
         bars
     }
 
+    /// Returns the terms whose elections began during a gap, and that no server won.
     fn terms_without_winner(&self, gap: &Bar) -> Vec<Term> {
         let mut terms = Vec::new();
         let mut won = Vec::new();
-        for attempt in self.attempts.iter().filter(|attempt| !attempt.is_pre_vote) {
+        for attempt in self.attempts.iter().filter(|attempt| attempt.phase == Phase::Election) {
             if self.group(attempt.candidate.into()) != gap.group {
                 continue;
             }
-            if attempt.ending() == Some(super::attempts::Ending::Won) {
+            if attempt.ending() == Some(Ending::Won) {
                 won.push(attempt.term);
             } else if (gap.from..gap.to.unwrap_or(usize::MAX)).contains(&attempt.start) {
                 terms.push(attempt.term);
@@ -169,7 +193,7 @@ impl Inquiry<'_> {
     pub(crate) fn operation_bars(&self) -> Vec<Bar> {
         let mut bars = Vec::new();
         for op in self.operations() {
-            let (start, result) = self.extent(op);
+            let start = self.start_of(op);
             let row = match (&self.records[start].event, self.records[start].at.node) {
                 (Event::Invoke { .. }, client) => client.to_string(),
                 (
@@ -180,16 +204,21 @@ impl Inquiry<'_> {
                 }
                 _ => continue,
             };
-            let kind = match result {
+
+            let completion = self.completion(op);
+            let kind = match completion.map(|completion| completion.outcome) {
                 None => BarKind::Pending,
-                Some((_, KvOutcome::Failed {})) => BarKind::Failed,
-                Some((_, KvOutcome::Unknown {})) => BarKind::Unknown,
+                Some(KvOutcome::Failed {}) => BarKind::Failed,
+                Some(KvOutcome::Unknown {}) => BarKind::Unknown,
                 Some(_) => BarKind::Succeeded,
             };
-            let outcome = result.map_or("no result".to_owned(), |(_, outcome)| shorten(outcome));
-            let bar =
-                Bar::new(kind, row, start, format!("{} → {outcome}", self.name_operation(op)));
-            bars.push(Bar { to: result.map(|(end, _)| end), op: Some(op), ..bar });
+            let outcome = match completion {
+                Some(completion) => shorten(completion.outcome),
+                None => "no result".to_owned(),
+            };
+            let label = format!("{} → {outcome}", self.name_operation(op));
+            let to = completion.map(|completion| completion.position);
+            bars.push(Bar { to, op: Some(op), ..Bar::new(kind, row, start, label) });
         }
         bars.sort_by_key(|bar| bar.from);
         bars

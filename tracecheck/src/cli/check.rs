@@ -1,7 +1,7 @@
 //! `tracecheck check`: judges the files of each run together.
 
 use super::checker::{Checked, Checker};
-use super::files::{Files, Location, split_location};
+use super::files::{Files, InputError, Location, split_location};
 use super::input;
 use super::output::{Output, print_error};
 use super::runs::{self, Run};
@@ -85,26 +85,37 @@ impl Report {
     }
 }
 
+/// The records that demonstrate violations. Empty for standard input, which cannot be read twice.
+#[derive(Default)]
+struct Evidence {
+    records: BTreeMap<Stamp, LocatedRecord>,
+    /// The entries that these records have overwritten.
+    overwrites: BTreeMap<Stamp, Overwrite>,
+}
+
+struct LocatedRecord {
+    location: Location,
+    record: Record,
+}
+
+/// What the judge found in a run that could be read, at least in part.
 struct Judgement {
     header: Header,
     records: u64,
     verdicts: Verdicts,
     violations: Vec<LocatedViolation>,
-    /// The records that demonstrate violations, with their locations. Empty for standard input,
-    /// which cannot be read twice.
-    witnesses: BTreeMap<Stamp, (Location, Record)>,
-    /// The entries that witnesses have overwritten.
-    overwrites: BTreeMap<Stamp, Overwrite>,
+    evidence: Evidence,
     /// See [`Checked::records`].
     project_records: Vec<Record>,
 }
 
 impl Judgement {
-    /// Returns the location at which a violation was found.
+    /// Returns the location at which a violation was found, or else that of its last witness.
     fn location(&self, violation: &Violation) -> Option<Location> {
-        let located = self.violations.iter().find(|located| located.violation == *violation);
-        let last = violation.witnesses.last().and_then(|witness| self.witnesses.get(&witness.at));
-        located.map(|located| located.line).or(last.map(|(location, _)| *location))
+        if let Some(located) = self.violations.iter().find(|it| it.violation == *violation) {
+            return Some(located.line);
+        }
+        Some(self.evidence.records.get(&violation.witnesses.last()?.at)?.location)
     }
 }
 
@@ -125,8 +136,8 @@ pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Res
     } else {
         runs::group(&args.files)
     };
-    for Run { paths, is_merged } in runs {
-        let report = judge(&paths, is_merged, rules);
+    for run in runs {
+        let report = judge(&run, rules);
         status = status.worst(report.status);
         if args.format == Format::Human {
             for message in report.notes.iter().chain(&report.problem) {
@@ -143,30 +154,32 @@ pub fn run(args: &Args, rules: &'static [Rule], out: &mut Output) -> anyhow::Res
     Ok(status)
 }
 
-fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Status)> {
-    if merge {
-        Files::merged(paths)
+fn open(run: &Run) -> Result<(Header, Files), InputError> {
+    if run.is_merged {
+        Files::merged(&run.paths)
     } else {
-        Files::single(paths.first().map_or("-", String::as_str))
+        Files::single(run.paths.first().map_or("-", String::as_str))
     }
 }
 
-fn run_name(paths: &[String], merge: bool) -> String {
+fn run_name(Run { paths, is_merged }: &Run) -> String {
     let names: Vec<&str> = paths.iter().map(|path| input::name(path)).collect();
     let names = if names.len() > MAX_NAMES { input::name_of_run(paths) } else { names.join(" + ") };
-    if merge { format!("{names} merged") } else { names }
+    if *is_merged { format!("{names} merged") } else { names }
 }
 
-fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
-    let path = run_name(paths, merge);
-    let (header, mut files) = match open(paths, merge) {
+fn judge(run: &Run, rules: &'static [Rule]) -> Report {
+    let paths = &run.paths;
+    let path = run_name(run);
+    let (header, mut files) = match open(run) {
         Ok(opened) => opened,
         Err((problem, status)) => return Report::unjudged(path, paths, problem, status),
     };
     files.ignore_real_clocks(&header);
 
     // Judge as many records as can be read: a violation counts even if the rest is unreadable.
-    let mut checker = Checker::new(&header, files.declared_events().as_deref(), &paths[0], merge);
+    let declared = files.declared_events();
+    let mut checker = Checker::new(&header, declared.as_deref(), &paths[0], run.is_merged);
     let mut records = 0;
     let mut problem = None;
     while let Some(next) = files.next_record() {
@@ -195,13 +208,11 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
         (Overall::Pass, None) => Status::Pass,
     };
 
-    let mut overwrites = BTreeMap::new();
-    let witnesses = find_witnesses(paths, merge, &verdicts, &mut overwrites);
+    let evidence = find_evidence(run, &verdicts);
     let mut stopwatch = Stopwatch::default();
     let project_records =
         project_records.into_iter().map(|record| stopwatch.convert(record)).collect();
-    let judgement =
-        Judgement { header, records, verdicts, violations, witnesses, overwrites, project_records };
+    let judgement = Judgement { header, records, verdicts, violations, evidence, project_records };
     Report {
         path,
         paths: paths.to_vec(),
@@ -213,42 +224,39 @@ fn judge(paths: &[String], merge: bool, rules: &'static [Rule]) -> Report {
 }
 
 /// Rereads the files to find the witness records, because the judge does not store records.
-fn find_witnesses(
-    paths: &[String],
-    merge: bool,
-    verdicts: &Verdicts,
-    overwrites: &mut BTreeMap<Stamp, Overwrite>,
-) -> BTreeMap<Stamp, (Location, Record)> {
+fn find_evidence(run: &Run, verdicts: &Verdicts) -> Evidence {
     let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let stamps: BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
-    let mut witnesses = BTreeMap::new();
-    if stamps.is_empty() || paths.iter().any(|path| path == "-") {
-        return witnesses;
+    let mut evidence = Evidence::default();
+    if stamps.is_empty() || run.paths.iter().any(|path| path == "-") {
+        return evidence;
     }
-    let Ok((_, mut files)) = open(paths, merge) else { return witnesses };
+
+    let Ok((_, mut files)) = open(run) else { return evidence };
     let mut stopwatch = Stopwatch::default();
     let mut logs = Overwrites::default();
     while let Some(Ok((location, record))) = files.next_record() {
         let record = stopwatch.convert(record);
         let overwrite = logs.observe(&record);
         if stamps.contains(&record.at) {
-            overwrites.extend(overwrite.map(|overwrite| (record.at, overwrite)));
-            witnesses.entry(record.at).or_insert((location, record));
+            if let Some(overwrite) = overwrite {
+                evidence.overwrites.insert(record.at, overwrite);
+            }
+            evidence.records.entry(record.at).or_insert(LocatedRecord { location, record });
         }
-        if witnesses.len() == stamps.len() {
+        if evidence.records.len() == stamps.len() {
             break;
         }
     }
-    witnesses
+    evidence
 }
 
 /// Prints one line per file.
 fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
-    let suffix = report
-        .judgement
-        .as_ref()
-        .map(|judged| summary_suffix(&judged.verdicts))
-        .unwrap_or_default();
+    let suffix = match &report.judgement {
+        Some(judgement) => summary_suffix(&judgement.verdicts),
+        None => String::new(),
+    };
     out.line(&format!("{}: {}{suffix}", report.path, report.status.label()))
 }
 
@@ -265,6 +273,7 @@ fn summary_suffix(verdicts: &Verdicts) -> String {
     describe_coverage(verdicts)
 }
 
+/// Prints the overall verdict, each violation with its witnesses, and the verdict on each rule.
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let Some(judgement) = &report.judgement else {
         return out.line(&format!("{}: {}", report.path, report.status.label()));
@@ -288,30 +297,48 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let margin = if is_tracing_log { Margin::Lines } else { Margin::Seconds };
     let mut explained = BTreeSet::new();
     for violation in judgement.verdicts.failed() {
-        // A DS rule often restates what an earlier rule has found in the same record.
+        // Skip a DS rule if an earlier rule failed at the same record. It often only restates that.
         let is_new = explained.insert(violation.witnesses.last().map(|witness| witness.at));
         if !is_new && violation.rule.id.starts_with("DS") {
             continue;
         }
-        let location = judgement.location(violation).map(|location| report.file_and_line(location));
-        let location =
-            location.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));
-        out.line(&format!("\n{location}:"))?;
-        let options =
-            ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
-        let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
-        out.text(&explain_with_margin(violation, lookup, &judgement.overwrites, &options, margin))?;
-        if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
-            out.paragraph("  faults:   ", &faults)?;
-        }
+        print_violation(report, judgement, violation, margin, out)?;
     }
-    if let Some(text) = Inquiry::new(&judgement.header, &judgement.project_records).missing_leader()
-    {
+
+    let inquiry = Inquiry::new(&judgement.header, &judgement.project_records);
+    if let Some(text) = inquiry.missing_leader() {
         out.line("")?;
         out.paragraph("  election: ", &text)?;
     }
     out.line("")?;
-    verdict_table::print(&judgement.verdicts, !judgement.project_records.is_empty(), out)
+    let is_project = !judgement.project_records.is_empty();
+    verdict_table::print(&judgement.verdicts, is_project, out)
+}
+
+/// Prints where a violation was found, its explanation, and the faults that may have caused it.
+fn print_violation(
+    report: &Report,
+    judgement: &Judgement,
+    violation: &Violation,
+    margin: Margin,
+    out: &mut Output,
+) -> anyhow::Result<()> {
+    match judgement.location(violation) {
+        Some(location) => {
+            let (path, line) = report.file_and_line(location);
+            out.line(&format!("\n{path}, line {line}:"))?;
+        }
+        None => out.line(&format!("\n{}:", report.path))?,
+    }
+
+    let Evidence { records, overwrites } = &judgement.evidence;
+    let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
+    let lookup = |at: Stamp| records.get(&at).map(|found| &found.record);
+    out.text(&explain_with_margin(violation, lookup, overwrites, &options, margin))?;
+    if let Some(faults) = describe_faults(&judgement.project_records, &violation.witnesses) {
+        out.paragraph("  faults:   ", &faults)?;
+    }
+    Ok(())
 }
 
 fn as_json(report: &Report) -> serde_json::Value {
@@ -370,7 +397,7 @@ fn rule_json(
 }
 
 fn witness_json(report: &Report, judgement: &Judgement, witness: &Witness) -> serde_json::Value {
-    let found = judgement.witnesses.get(&witness.at);
-    let (file, line) = found.map(|(location, _)| report.file_and_line(*location)).unzip();
+    let found = judgement.evidence.records.get(&witness.at);
+    let (file, line) = found.map(|found| report.file_and_line(found.location)).unzip();
     json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
 }

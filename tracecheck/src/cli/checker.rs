@@ -1,6 +1,6 @@
 //! Judges the files of one run by the kit's rules, and by those of the project that wrote them.
 
-use super::files::split_location;
+use super::files::{Location, split_location};
 use crate::sequence::Sequencer;
 use crate::{LocatedViolation, Offline, Verdict, Verdicts, is_from_real_cluster};
 use std::collections::BTreeMap;
@@ -12,6 +12,10 @@ use tracecheck_schema::{Action, Event, Header, KitEvent, Node, Record, Server, S
 /// record can justify them.
 const SELF_CONTAINED_RULES: [&str; 3] = ["E3", "E6", "L7"];
 
+/// The line of a file's first record, which follows the header.
+const FIRST_RECORD_LINE: u64 = 2;
+
+/// Receives the records of one run, and judges them.
 pub struct Checker {
     judge: Offline,
     is_merged: bool,
@@ -19,14 +23,15 @@ pub struct Checker {
     servers: Vec<Server>,
     /// The argument that selects these files in a command.
     files: String,
+    /// The number of records so far.
     count: u64,
     /// Whether any record is from a real process.
     is_real: bool,
     /// Whether the header distinguishes the run from others with the same name.
     is_identified: bool,
     has_ended: bool,
-    /// The location and time of the last record.
-    end: (u64, u64),
+    last_location: Location,
+    last_t_ns: u64,
     /// The last record of each node.
     last_stamps: BTreeMap<Node, Stamp>,
     /// The first record of a file whose predecessor is missing.
@@ -35,10 +40,17 @@ pub struct Checker {
     recorded: BTreeMap<(Node, u32), u64>,
     /// The highest number that a cause names, for each incarnation of a server.
     cited: BTreeMap<(Node, u32), u64>,
-    /// The records in causal order, if the run is a project's.
-    project: Option<(Sequencer<()>, Vec<Record>)>,
+    /// `None` unless the run is a project's.
+    project: Option<ProjectRecords>,
 }
 
+/// Collects the records of a project's run in causal order, because its rules need all of them.
+struct ProjectRecords {
+    sequencer: Sequencer<()>,
+    records: Vec<Record>,
+}
+
+/// The result of judging a run.
 pub struct Checked {
     pub verdicts: Verdicts,
     /// The violations of the kit's rules, in the order in which they were found.
@@ -70,7 +82,8 @@ impl Checker {
             is_real: false,
             is_identified: header.run.seed != 0,
             has_ended: false,
-            end: (0, 0),
+            last_location: 0,
+            last_t_ns: 0,
             last_stamps: BTreeMap::new(),
             late_start: None,
             recorded: BTreeMap::new(),
@@ -84,7 +97,8 @@ impl Checker {
         let is_real = is_from_real_cluster(&record);
         self.is_real |= is_real;
         self.has_ended |= matches!(record.event, Event::RunEnd { .. });
-        self.end = (location, record.t_ns);
+        self.last_location = location;
+        self.last_t_ns = record.t_ns;
         self.count += 1;
         if self.is_real || self.is_merged {
             self.note_coverage(location, &record);
@@ -92,13 +106,15 @@ impl Checker {
 
         // A project's trace starts with its rules, or with the start of a node.
         if self.project.is_none() && is_from_project(&record.event, self.is_from_kit) {
-            self.project = Some((Sequencer::new(), Vec::new()));
-            if let Some(directory) = Path::new(&self.files).parent().filter(|_| is_real) {
+            self.project =
+                Some(ProjectRecords { sequencer: Sequencer::new(), records: Vec::new() });
+            // Each real process writes its own file, so commands must name the whole directory.
+            if is_real && let Some(directory) = Path::new(&self.files).parent() {
                 let directory = directory.to_str().filter(|directory| !directory.is_empty());
                 self.files = directory.unwrap_or(".").to_owned();
             }
         }
-        if let Some((sequencer, records)) = &mut self.project {
+        if let Some(ProjectRecords { sequencer, records }) = &mut self.project {
             sequencer.push((), record.clone(), |(), record| records.push(record));
         }
         self.judge.push(location, record);
@@ -115,13 +131,13 @@ impl Checker {
 
         let last = self.last_stamps.insert(at.node, at);
         let (_, line) = split_location(location);
-        let is_late = match last {
+        let follows_gap = match last {
             None => at.inc > 1 || at.seq > 1,
             Some(last) if last.inc == at.inc => at.seq.saturating_sub(last.seq) > 1,
             Some(_) => at.seq > 1,
         };
-        // Line 2 is a file's first record. A gap after it is damage, which T1 reports.
-        if is_late && line == 2 {
+        // A gap before a file means that a file is missing. One inside is damage, which T1 reports.
+        if follows_gap && line == FIRST_RECORD_LINE {
             self.late_start.get_or_insert(at);
         }
     }
@@ -141,24 +157,35 @@ impl Checker {
             return Some(format!("the records of {} before {at} are missing", at.node));
         }
 
-        // If one file is the whole run, a missing cause is damage, which T2 reports.
-        let is_missing = |(key, seq): &(&_, &u64)| self.recorded.get(key) < Some(seq);
-        let (&(node, inc), &seq) = self.cited.iter().find(is_missing).filter(|_| self.is_merged)?;
-        Some(format!("{} is missing; pass all files of {node}", Stamp { node, inc, seq }))
+        // Look for a cause that no file has. If one file is the whole run, a missing cause is
+        // damage instead, which T2 reports.
+        if !self.is_merged {
+            return None;
+        }
+        for (&(node, inc), &seq) in &self.cited {
+            if self.recorded.get(&(node, inc)).is_none_or(|last| *last < seq) {
+                let cause = Stamp { node, inc, seq };
+                return Some(format!("{cause} is missing; pass all files of {node}"));
+            }
+        }
+        None
     }
 
     /// Returns the verdicts. `cut` means that the files could not be read to the end, and `rules`
     /// are those of the running program.
     pub fn finish(mut self, cut: bool, rules: &'static [Rule]) -> Checked {
-        // Real servers do not all stop at the same time. Each writes a record before performing the
-        // action it describes, so even a killed server's trace contains everything that matters.
+        // Add the RunEnd that real servers lack, because they do not all stop at the same time.
+        // Each writes a record before performing the action it describes, so even a killed server's
+        // trace contains everything that matters.
         if self.is_real && self.is_merged && !self.has_ended && !cut {
-            let (location, t_ns) = self.end;
             let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
             let event = Event::RunEnd { records: self.count, completed: false };
-            let end = Record { at, t_ns, event, state: None, cause: None, clock: None };
-            self.judge.push(location + 1, end);
+            let end =
+                Record { at, t_ns: self.last_t_ns, event, state: None, cause: None, clock: None };
+            self.judge.push(self.last_location + 1, end);
         }
+
+        // Judge the run by the kit's rules.
         let missing = self.describe_missing_files();
         let (mut verdicts, mut violations) = self.judge.finish(cut);
         if let Some(missing) = missing {
@@ -166,12 +193,13 @@ impl Checker {
             violations.retain(|located| verdicts.failed().any(|kept| *kept == located.violation));
         }
 
-        let Some((mut sequencer, mut records)) = self.project else {
+        // Judge a project's run by its own rules too.
+        let Some(ProjectRecords { mut sequencer, mut records }) = self.project else {
             return Checked { verdicts, violations, records: Vec::new() };
         };
         sequencer.finish(|(), record| records.push(record));
         for (rule, verdict) in recorded::judge(&records, &self.servers, rules, &self.files) {
-            // The trace of a failed test repeats the violation as the reason for the failure.
+            // Drop the test's own failure if it only repeats this violation.
             if let Verdict::Fail(violation) = &verdict {
                 verdicts.retain(|info, other| {
                     !matches!(other, Verdict::Fail(other)

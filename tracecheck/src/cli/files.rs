@@ -33,6 +33,7 @@ struct File {
     /// The position on the command line.
     number: u64,
     reader: Reader<Box<dyn BufRead>>,
+    /// The next record and its line, read ahead so that files can be merged.
     next: Option<(u64, Record)>,
 }
 
@@ -70,8 +71,9 @@ pub struct Files {
     single: Option<File>,
     /// The merged files that have records left, in order, by the node of their first record.
     queues: BTreeMap<Node, VecDeque<File>>,
-    /// The node whose file was read last, if clocks are ignored.
-    turn: Option<Node>,
+    /// If the files are merged by causes, the node whose file was read last. `None` if they are
+    /// merged by time.
+    current_node: Option<Node>,
     /// One note for each file that ends early because its process was killed.
     pub notes: Vec<String>,
 }
@@ -115,6 +117,7 @@ impl Files {
             }
         }
 
+        // Queue each node's files in the order of their first records.
         opened.sort_by_key(|file| file.peek().map(|record| record.at));
         for file in opened {
             if let Some(first) = file.peek() {
@@ -129,7 +132,7 @@ impl Files {
         let files = self.single.iter().chain(self.queues.values().flatten());
         let lists: Vec<&[Action]> =
             files.filter_map(|file| file.reader.declared_events()).collect();
-        (!lists.is_empty()).then(|| lists.concat())
+        if lists.is_empty() { None } else { Some(lists.concat()) }
     }
 
     /// Merges the files of real processes by their causes alone, so that no clock can change the
@@ -137,7 +140,7 @@ impl Files {
     pub fn ignore_real_clocks(&mut self, header: &Header) {
         // A project's rules may depend on time, so its records stay in the order of their clocks.
         let is_project = !header.scripted.is_empty();
-        self.turn = (self.is_real() && !is_project).then_some(Node::Run);
+        self.current_node = if self.is_real() && !is_project { Some(Node::Run) } else { None };
     }
 
     fn is_real(&self) -> bool {
@@ -153,7 +156,11 @@ impl Files {
         }
 
         let node = self.next_node()?;
-        self.turn = self.turn.and(Some(node));
+        if self.current_node.is_some() {
+            self.current_node = Some(node);
+        }
+
+        // Take the record from the node's first file, and read ahead.
         let queue = self.queues.get_mut(&node)?;
         let file = queue.front_mut()?;
         let (line, record) = file.next.take()?;
@@ -174,53 +181,90 @@ impl Files {
 
     /// Returns the node whose files provide the next record.
     fn next_node(&self) -> Option<Node> {
-        let Some(turn) = self.turn else {
-            let time = |queue| first_record(queue).map(|record| record.t_ns);
-            return self.queues.iter().min_by_key(|(_, queue)| time(queue)).map(|(node, _)| *node);
-        };
+        if let Some(current) = self.current_node {
+            return self.next_node_by_causes(current);
+        }
+        let earliest = self
+            .queues
+            .iter()
+            .min_by_key(|(_, queue)| first_record(queue).map(|record| record.t_ns));
+        earliest.map(|(node, _)| *node)
+    }
 
-        // A node keeps its turn until it needs a cause that has not been read.
-        let is_unread = |cause: Stamp| {
-            let next = self.queues.get(&cause.node).and_then(first_record);
-            next.is_some_and(|next| next.at.node == cause.node && next.at <= cause)
-        };
-        let ready =
-            self.queues.range(turn..).chain(self.queues.range(..turn)).find(|(_, queue)| {
-                !first_record(queue).and_then(|record| record.cause).is_some_and(is_unread)
-            });
-        ready.or(self.queues.first_key_value()).map(|(node, _)| *node)
+    /// Stays with the current node until it needs a cause that has not been read, and then tries
+    /// the others in a circle. If all of them need one, returns the lowest.
+    fn next_node_by_causes(&self, current: Node) -> Option<Node> {
+        for (node, queue) in self.queues.range(current..).chain(self.queues.range(..current)) {
+            let cause = first_record(queue).and_then(|record| record.cause);
+            if !cause.is_some_and(|cause| self.is_unread(cause)) {
+                return Some(*node);
+            }
+        }
+        self.queues.keys().next().copied()
+    }
+
+    /// Whether the files of this stamp's node have not been read up to it.
+    fn is_unread(&self, stamp: Stamp) -> bool {
+        let next = self.queues.get(&stamp.node).and_then(first_record);
+        next.is_some_and(|next| next.at.node == stamp.node && next.at <= stamp)
     }
 
     /// Returns the records with causes before their effects, and an error last, if there is one.
     pub fn in_causal_order(&mut self) -> impl Iterator<Item = Result<Record, InputError>> {
         let first_records = self.queues.values().flatten().filter_map(File::peek);
-        let mut recorded: BTreeSet<_> =
-            first_records.map(|record| (record.at.node, record.at.inc)).collect();
-        let is_merged = self.single.is_none();
-        let mut sequencer = Some(Sequencer::new());
-        let mut ready = VecDeque::new();
-        std::iter::from_fn(move || {
-            while ready.is_empty() {
-                let open_sequencer = sequencer.as_mut()?;
-                let release = |cause, record| ready.push_back(Ok(Record { cause, ..record }));
-                match self.next_record() {
-                    Some(Ok((_, mut record))) => {
-                        // Waiting for a process without a file would hold back all later records.
-                        recorded.insert((record.at.node, record.at.inc));
-                        let cause = record.cause;
-                        record
-                            .cause
-                            .take_if(|at| is_merged && !recorded.contains(&(at.node, at.inc)));
-                        open_sequencer.push(cause, record, release);
+        let incarnations = first_records.map(|record| (record.at.node, record.at.inc)).collect();
+        CausalOrder {
+            files: self,
+            incarnations,
+            sequencer: Some(Sequencer::new()),
+            ready: VecDeque::new(),
+        }
+    }
+}
+
+/// The iterator of [`Files::in_causal_order`].
+struct CausalOrder<'a> {
+    files: &'a mut Files,
+    /// The incarnations that are known to have records in the files.
+    incarnations: BTreeSet<(Node, u32)>,
+    /// Holds back records, each with its original cause. `None` once the files have ended.
+    sequencer: Option<Sequencer<Option<Stamp>>>,
+    /// What the sequencer has released.
+    ready: VecDeque<Result<Record, InputError>>,
+}
+
+impl Iterator for CausalOrder<'_> {
+    type Item = Result<Record, InputError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.ready.is_empty() {
+            let sequencer = self.sequencer.as_mut()?;
+            let release = |cause, record| self.ready.push_back(Ok(Record { cause, ..record }));
+            match self.files.next_record() {
+                Some(Ok((_, mut record))) => {
+                    self.incarnations.insert((record.at.node, record.at.inc));
+
+                    // Hide a cause from the sequencer if its process has no file. Waiting for it
+                    // would hold back all later records.
+                    let cause = record.cause;
+                    let is_merged = self.files.single.is_none();
+                    if is_merged
+                        && cause.is_some_and(|at| !self.incarnations.contains(&(at.node, at.inc)))
+                    {
+                        record.cause = None;
                     }
-                    end => {
-                        sequencer.take()?.finish(release);
-                        ready.extend(end.and_then(Result::err).map(Err));
+                    sequencer.push(cause, record, release);
+                }
+                end => {
+                    sequencer.finish(release);
+                    self.sequencer = None;
+                    if let Some(Err(error)) = end {
+                        self.ready.push_back(Err(error));
                     }
                 }
             }
-            ready.pop_front()
-        })
+        }
+        self.ready.pop_front()
     }
 }
 
@@ -240,6 +284,7 @@ pub fn input_error(name: &str, error: &ReadError) -> InputError {
 
 /// Returns the header of the run that these files belong to.
 fn merge_headers(headers: Vec<(&str, Header)>, is_real: bool) -> Result<Header, InputError> {
+    // Start with a header that identifies its real cluster by a seed, or else with the first.
     let identified = headers.iter().find(|(_, header)| is_real && header.run.seed != 0);
     let Some((first, mut merged)) = identified.or(headers.first()).cloned() else {
         let reason = "none of the files has a complete header, so nothing can be judged";

@@ -12,19 +12,24 @@ const BUFFER_BYTES: usize = 1 << 16;
 /// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a
 /// glob, or matches no file, is returned unchanged.
 pub fn expand(argument: OsString) -> Vec<OsString> {
-    let pattern =
-        argument.to_str().filter(|text| !text.starts_with('-') && !Path::new(text).exists());
-    let pattern = pattern.filter(|text| text.contains(['*', '?', '[']));
-    let files =
-        pattern.and_then(|pattern| glob::glob(pattern).ok()).into_iter().flatten().flatten();
-    let files: Vec<OsString> = files.map(PathBuf::into_os_string).collect();
+    let Some(pattern) = argument.to_str() else { return vec![argument] };
+    let is_glob = !pattern.starts_with('-')
+        && !Path::new(pattern).exists()
+        && pattern.contains(['*', '?', '[']);
+    if !is_glob {
+        return vec![argument];
+    }
+
+    let Ok(matches) = glob::glob(pattern) else { return vec![argument] };
+    let files: Vec<OsString> = matches.flatten().map(PathBuf::into_os_string).collect();
     if files.is_empty() { vec![argument] } else { files }
 }
 
 /// Returns the traces in a directory, or else the path itself.
 pub fn traces_in(path: &str) -> Vec<String> {
-    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let mut files: Vec<String> = entries.map(|entry| entry.path().display().to_string()).collect();
+    let Ok(entries) = std::fs::read_dir(path) else { return vec![path.to_owned()] };
+    let mut files: Vec<String> =
+        entries.flatten().map(|entry| entry.path().display().to_string()).collect();
     files.retain(|file| file.ends_with(".jsonl"));
     files.sort();
     if files.is_empty() { vec![path.to_owned()] } else { files }

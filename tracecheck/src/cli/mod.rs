@@ -40,10 +40,18 @@ impl Status {
         }
     }
 
-    /// Returns the worse of two statuses, in the order 1, 2, 3, 0.
+    /// Returns the worse of two statuses.
     pub fn worst(self, other: Status) -> Status {
-        let severity_of = |status: Status| (status.code() + 3) % 4;
-        if severity_of(self) <= severity_of(other) { self } else { other }
+        if self.severity() >= other.severity() { self } else { other }
+    }
+
+    fn severity(self) -> u8 {
+        match self {
+            Status::Pass => 0,
+            Status::Unknown => 1,
+            Status::Unreadable => 2,
+            Status::Fail => 3,
+        }
     }
 
     pub fn label(self) -> &'static str {

@@ -6,6 +6,14 @@ use crate::columns::wrap;
 use anyhow::Context;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::process::ExitCode;
+use terminal_size::{Width, terminal_size_of};
+
+/// The line width if there is no terminal, and its limits if there is one.
+const DEFAULT_WIDTH: usize = 80;
+const MIN_WIDTH: usize = 40;
+const MAX_WIDTH: usize = 400;
+/// A paragraph gets at least this many characters per line, however long its head is.
+const MIN_TEXT_WIDTH: usize = 20;
 
 /// Standard output, with or without colours.
 pub struct Output {
@@ -26,17 +34,8 @@ impl Output {
             Color::Always => true,
             Color::Never => false,
         };
-        // Shells rarely export COLUMNS, so if it is set, assume the user wants that width.
-        let width = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
-        let width =
-            width.or_else(|| Some(usize::from(terminal_size::terminal_size_of(io::stdout())?.0.0)));
-        let width = width.unwrap_or(80);
-        Output {
-            inner: BufWriter::new(io::stdout()),
-            closed: false,
-            color,
-            width: width.clamp(40, 400),
-        }
+        let width = preferred_width().clamp(MIN_WIDTH, MAX_WIDTH);
+        Output { inner: BufWriter::new(io::stdout()), closed: false, color, width }
     }
 
     pub fn text(&mut self, text: &str) -> anyhow::Result<()> {
@@ -56,9 +55,8 @@ impl Output {
     /// lines are indented to match.
     pub fn paragraph(&mut self, head: &str, text: &str) -> anyhow::Result<()> {
         let indent = head.chars().count();
-        for (index, part) in
-            wrap(text, self.width.saturating_sub(indent).max(20)).iter().enumerate()
-        {
+        let text_width = self.width.saturating_sub(indent).max(MIN_TEXT_WIDTH);
+        for (index, part) in wrap(text, text_width).iter().enumerate() {
             let head = if index == 0 { head } else { "" };
             self.line(&format!("{head:<indent$}{part}"))?;
         }
@@ -96,6 +94,20 @@ impl Output {
             }
             other => other.context("cannot write to standard output"),
         }
+    }
+}
+
+/// Returns the width in `COLUMNS`, or else the terminal's.
+fn preferred_width() -> usize {
+    // Shells rarely export COLUMNS, so if it is set, assume the user wants that width.
+    if let Ok(text) = std::env::var("COLUMNS")
+        && let Ok(width) = text.parse()
+    {
+        return width;
+    }
+    match terminal_size_of(io::stdout()) {
+        Some((Width(width), _)) => width.into(),
+        None => DEFAULT_WIDTH,
     }
 }
 

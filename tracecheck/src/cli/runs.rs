@@ -18,37 +18,41 @@ pub(super) struct Run {
 pub(super) fn group(arguments: &[String]) -> Vec<Run> {
     let files: Vec<TraceFile> = arguments.iter().flat_map(|path| expand(path)).collect();
     let clusters: Vec<&RunId> = files.iter().filter_map(TraceFile::cluster).collect();
-    let only_cluster = clusters.first().filter(|first| clusters.iter().all(|id| id == *first));
 
-    let mut runs: Vec<(Option<&RunId>, Run)> = Vec::new();
-    let mut beginnings = BTreeSet::new();
+    let mut runs: Vec<Run> = Vec::new();
+    let mut run_of_cluster: Vec<(&RunId, usize)> = Vec::new();
+    let mut first_records = BTreeSet::new();
     for file in &files {
-        // A process that is killed at startup leaves a file without records, or an empty one.
-        let cluster = match &file.header {
-            Some(header) => Some(&header.run).filter(|id| clusters.contains(id)),
-            None => only_cluster.copied().filter(|_| file.is_empty),
-        };
-
-        // Two files that begin with the same record are not parts of one run.
-        let cluster = cluster.filter(|id| {
-            file.first.is_none_or(|first| beginnings.insert((&id.name, id.seed, first)))
-        });
+        // Two files that begin with the same record are not parts of one run, so the second is
+        // judged alone.
+        let mut cluster = file.cluster_among(&clusters);
+        if let (Some(id), Some(first)) = (cluster, file.first) {
+            let is_new = first_records.insert((&id.name, id.seed, first));
+            if !is_new {
+                cluster = None;
+            }
+        }
 
         let path = file.path.clone();
-        match runs.iter_mut().find(|(other, _)| cluster.is_some() && *other == cluster) {
-            Some((_, run)) => {
-                run.paths.push(path);
-                run.is_merged = true;
+        let Some(cluster) = cluster else {
+            runs.push(Run { paths: vec![path], is_merged: false });
+            continue;
+        };
+        match run_of_cluster.iter().find(|(id, _)| *id == cluster) {
+            Some(&(_, index)) => {
+                runs[index].paths.push(path);
+                runs[index].is_merged = true;
             }
             None => {
-                // A cluster of one server may have only one file.
-                let has_one_server = file.header.iter().any(|header| header.servers.len() == 1);
-                let is_merged = cluster.is_some() && has_one_server;
-                runs.push((cluster, Run { paths: vec![path], is_merged }));
+                // A cluster of one server may have only one file, which is then the whole run.
+                let is_merged =
+                    file.header.as_ref().is_some_and(|header| header.servers.len() == 1);
+                run_of_cluster.push((cluster, runs.len()));
+                runs.push(Run { paths: vec![path], is_merged });
             }
         }
     }
-    runs.into_iter().map(|(_, run)| run).collect()
+    runs
 }
 
 /// Returns the files in a directory if any of them identifies its cluster, or else the path itself.
@@ -65,29 +69,30 @@ fn expand(path: &str) -> Vec<TraceFile> {
 struct TraceFile {
     path: String,
     header: Option<Header>,
+    /// The stamp of the first record.
     first: Option<Stamp>,
     is_real: bool,
     is_empty: bool,
 }
 
 impl TraceFile {
-    /// Ignores errors, which are reported when the file is judged.
+    /// Reads the first two lines. Ignores errors, which are reported when the file is judged.
     fn peek(path: String) -> TraceFile {
         let mut file = TraceFile { path, ..TraceFile::default() };
-        // A pipe can be read only once.
-        let metadata = std::fs::metadata(&file.path).ok();
-        let Some(metadata) = metadata.filter(|metadata| metadata.is_file() && file.path != "-")
-        else {
+        let Ok(metadata) = std::fs::metadata(&file.path) else { return file };
+        // Leave a pipe alone, because it can be read only once.
+        if !metadata.is_file() || file.path == "-" {
             return file;
-        };
+        }
 
         file.is_empty = metadata.len() == 0;
         if let Ok(input) = input::open(&file.path)
             && let Ok((header, mut reader)) = Reader::open(input)
         {
-            let first = reader.next_record().and_then(Result::ok);
-            file.first = first.as_ref().map(|(_, record)| record.at);
-            file.is_real = first.is_some_and(|(_, record)| is_from_real_cluster(&record));
+            if let Some(Ok((_, record))) = reader.next_record() {
+                file.first = Some(record.at);
+                file.is_real = is_from_real_cluster(&record);
+            }
             file.header = Some(header);
         }
         file
@@ -95,6 +100,17 @@ impl TraceFile {
 
     /// Returns the real cluster that wrote the file. Seed 0 identifies none.
     fn cluster(&self) -> Option<&RunId> {
-        self.header.as_ref().map(|header| &header.run).filter(|run| self.is_real && run.seed != 0)
+        let run = &self.header.as_ref()?.run;
+        if self.is_real && run.seed != 0 { Some(run) } else { None }
+    }
+
+    /// Returns the cluster to which the file belongs. A process that is killed at startup leaves
+    /// only a header, or an empty file, which is assigned if all other files name the same cluster.
+    fn cluster_among<'a>(&self, clusters: &[&'a RunId]) -> Option<&'a RunId> {
+        if let Some(header) = &self.header {
+            return clusters.iter().copied().find(|id| **id == header.run);
+        }
+        let first = *clusters.first()?;
+        if self.is_empty && clusters.iter().all(|id| *id == first) { Some(first) } else { None }
     }
 }

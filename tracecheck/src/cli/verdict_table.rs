@@ -17,6 +17,7 @@ pub(super) fn describe_coverage(verdicts: &Verdicts) -> String {
 }
 
 pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> anyhow::Result<()> {
+    // Decide which rules get a row, and which are only listed by ID.
     let mut rows = Vec::new();
     let mut vacuous = Vec::new();
     let mut also_unknown = Vec::new();
@@ -26,9 +27,14 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
             // A project's rule that was never triggered probably names the wrong event.
             _ if is_custom(info, is_project) => rows.push((info, verdict)),
             Verdict::Vacuous => vacuous.push(info.id),
-            // The part after a semicolon only counts the rule's obligations.
-            Verdict::Unknown(reason) if !causes.insert(reason.split(';').next()) => {
-                also_unknown.push(info.id);
+            // Show each reason once. The part after a semicolon only counts the rule's obligations.
+            Verdict::Unknown(reason) => {
+                let is_new = causes.insert(reason.split(';').next());
+                if is_new {
+                    rows.push((info, verdict));
+                } else {
+                    also_unknown.push(info.id);
+                }
             }
             _ => rows.push((info, verdict)),
         }
@@ -38,7 +44,9 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
     for (info, verdict) in rows {
         print_row(info, verdict, is_custom(info, is_project), id_width, out)?;
     }
-    // Most of the kit's rules have nothing to say about a project, and would bury its own.
+
+    // Omit the lists for a project. Most of the kit's rules say nothing about it, and would bury
+    // its own.
     for (title, ids) in [("also unknown", also_unknown), ("nothing to check", vacuous)] {
         if !ids.is_empty() && !is_project {
             out.line(&format!("  {title}: {}", ids.join(" ")))?;
@@ -47,6 +55,7 @@ pub(super) fn print(verdicts: &Verdicts, is_project: bool, out: &mut Output) -> 
     print_not_checked(verdicts.not_checked(), out)
 }
 
+/// Whether a rule is a project's own, and not one of the kit's.
 fn is_custom(info: &RuleInfo, is_project: bool) -> bool {
     is_project && crate::rule(info.id).is_none()
 }

@@ -56,8 +56,9 @@ fn evidence_for(action: Action) -> &'static [&'static [Action]] {
 
 /// Returns the event for each entry. The entries are in causal order.
 pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
+    // Convert each entry that has all fields, and note the actions of those that do not.
     let peers = forwarding_peers(entries, nodes);
-    let mut events = Vec::new();
+    let mut converted = Vec::new();
     let mut incomplete = BTreeSet::new();
     for (entry, peer) in entries.iter().zip(peers) {
         let action = design_action(&entry.tag);
@@ -65,18 +66,28 @@ pub(super) fn convert(entries: &[Entry], nodes: &Nodes) -> Vec<Event> {
         if event.is_none() {
             incomplete.extend(action);
         }
-        events.push(event);
+        converted.push(event);
     }
 
-    // If a vote cannot be converted, the election that it decided must not be judged without it.
-    let has_evidence = |event: &Event| {
-        let mut evidence = evidence_for(event.action()).iter().copied().flatten();
-        evidence.all(|action| !incomplete.contains(action))
-    };
-    let events = events.into_iter().map(|event| event.filter(has_evidence));
-    events.zip(entries).map(|(event, entry)| event.unwrap_or_else(|| logged(entry))).collect()
+    // Use an event only if its evidence is complete. If a vote cannot be converted, the election
+    // that it decided must not be judged without it.
+    let mut events = Vec::new();
+    for (entry, event) in entries.iter().zip(converted) {
+        match event {
+            Some(event) if has_evidence(event.action(), &incomplete) => events.push(event),
+            _ => events.push(logged(entry)),
+        }
+    }
+    events
 }
 
+/// Whether none of the evidence for an action is among the `incomplete` actions.
+fn has_evidence(action: Action, incomplete: &BTreeSet<Action>) -> bool {
+    let mut evidence = evidence_for(action).iter().copied().flatten();
+    evidence.all(|action| !incomplete.contains(action))
+}
+
+/// Converts an entry to a `Logged` event with its tag as the name.
 fn logged(entry: &Entry) -> Event {
     let mut fields: Fields = match &entry.body {
         Value::Object(body) => {
@@ -100,12 +111,16 @@ fn forwarding_peers(entries: &[Entry], nodes: &Nodes) -> Vec<Option<Server>> {
         if !matches!(action, Some(PutFwd | GetFwd | PutFwdRecvd | GetFwdRecvd)) {
             continue;
         }
+
+        // Collect the forwards of each operation.
         let earlier = forwards.entry((entry.text("ClientId"), entry.text("OpId"))).or_default();
         if matches!(action, Some(PutFwd | GetFwd)) {
             earlier.push(index);
             continue;
         }
 
+        // Pair a receipt with the latest forward that another server made before it, unless that is
+        // already paired with a different receiver.
         let receiver = nodes.of(entry).server();
         let is_sender = |sent: &usize| {
             nodes.of(&entries[*sent]).server() != receiver
@@ -153,8 +168,10 @@ impl Body<'_> {
 
     /// Converts the events of starts and elections.
     fn server_event(&self, action: Action, own: Server) -> Option<Event> {
-        let id = self.entry.text("ServerId");
-        let server_id = id.map_or(Some(own), |id| self.nodes.server(&id))?;
+        let server_id = match self.entry.text("ServerId") {
+            Some(id) => self.nodes.server(&id)?,
+            None => own,
+        };
         let term = self.number(&["Term"]);
         let candidate = self.server(&["CandidateServerId", "CandidateId"]);
         Some(match action {
@@ -236,19 +253,24 @@ impl Body<'_> {
 
     /// Returns `own`, unless the body names another client that shares the tracer.
     fn own_client(&self, own: u32) -> Option<u32> {
-        let named = self.entry.text("ClientId").map_or(Some(own), |id| self.nodes.client(&id));
-        named.filter(|named| *named == own)
+        match self.entry.text("ClientId") {
+            Some(id) if self.nodes.client(&id) != Some(own) => None,
+            _ => Some(own),
+        }
     }
 
+    /// Returns the body's log entries, numbered from `prev_index + 1`.
     fn entries_after(&self, prev_index: u64) -> Option<Vec<EntryId>> {
         let entries = field(&self.entry.body, &["Entries"])?;
         // Go writes an empty slice as null.
         let entries = if entries.is_null() { &Vec::new() } else { entries.as_array()? };
-        let convert = |(offset, entry): (u64, &Value)| {
+
+        let mut ids = Vec::new();
+        for (offset, entry) in (1..).zip(entries) {
             let term = field(entry, &["Term"])?.as_u64()?;
-            Some(EntryId(prev_index.checked_add(offset)?, term, operation_digest(entry)?))
-        };
-        (1..).zip(entries).map(convert).collect()
+            ids.push(EntryId(prev_index.checked_add(offset)?, term, operation_digest(entry)?));
+        }
+        Some(ids)
     }
 
     fn number(&self, names: &[&str]) -> Option<u64> {

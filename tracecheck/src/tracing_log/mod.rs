@@ -111,15 +111,21 @@ fn field<'a>(object: &'a Value, names: &[&str]) -> Option<&'a Value> {
 
 /// Sorts the entries by their clocks if their order contradicts the clocks. Returns whether it did.
 pub(crate) fn sort(entries: &mut [Entry]) -> bool {
-    let mut highest_counters = BTreeMap::new();
+    let mut highest_counters: BTreeMap<&String, u64> = BTreeMap::new();
     let mut started = BTreeSet::new();
     let mut is_out_of_order = false;
     for Entry { moment, .. } in &*entries {
         // A tracer that restarts may count from 1 again. Then only the file's order is reliable.
-        if moment.own_counter() == 1 && !started.insert(&moment.tracer) {
-            return false;
+        if moment.own_counter() == 1 {
+            let is_first_start = started.insert(&moment.tracer);
+            if !is_first_start {
+                return false;
+            }
         }
-        is_out_of_order |= highest_counters.get(&moment.tracer) >= Some(&moment.own_counter());
+
+        // The entry is out of order if the clock of an earlier line already includes it.
+        let highest = highest_counters.get(&moment.tracer);
+        is_out_of_order |= highest.is_some_and(|highest| *highest >= moment.own_counter());
         for (tracer, count) in &moment.clock {
             let highest = highest_counters.entry(tracer).or_insert(0);
             *highest = (*highest).max(*count);

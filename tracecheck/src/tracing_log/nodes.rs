@@ -37,15 +37,23 @@ impl Tracer {
 
     /// Returns the tracer's ID if it is a server.
     fn server_id(&self, name: &str) -> Option<String> {
-        // A tracer that speaks for several servers is their observer.
+        if let Some(id) = &self.start_id {
+            return Some(id.clone());
+        }
+        // A tracer that speaks for several servers is their observer, and not one of them.
         let is_observer = self.server_ids.len() > 1;
-        let recorded = self.start_id.as_ref().or(self.server_ids.first().filter(|_| !is_observer));
+        if !is_observer && let Some(id) = self.server_ids.first() {
+            return Some(id.clone());
+        }
+
+        // A server that never states its ID goes by its tracer's name.
         let is_server = (self.has_server_events && !is_observer)
             || name.to_ascii_lowercase().starts_with("server");
-        recorded.cloned().or_else(|| is_server.then(|| name.to_owned()))
+        if is_server { Some(name.to_owned()) } else { None }
     }
 }
 
+/// The nodes of a log.
 pub(super) struct Nodes {
     pub(super) by_tracer: BTreeMap<String, Node>,
     /// The servers by their `ServerId`.
@@ -63,6 +71,7 @@ impl Nodes {
             tracers.entry(&entry.moment.tracer).or_default().observe(entry);
         }
 
+        // Number the servers.
         let ids: BTreeSet<String> =
             tracers.iter().filter_map(|(name, tracer)| tracer.server_id(name)).collect();
         let mut servers = BTreeMap::new();
@@ -71,6 +80,7 @@ impl Nodes {
             servers.insert(id.to_owned(), Server(number));
         }
 
+        // Assign the tracers of the servers and of the run's controller.
         let mut by_tracer = BTreeMap::new();
         let mut others = Vec::new();
         for (&name, tracer) in &tracers {
@@ -83,10 +93,13 @@ impl Nodes {
             }
         }
 
+        // Number the other tracers as clients.
         let mut clients = BTreeMap::new();
         for (name, number) in assign_numbers(others.into_iter(), u32::MAX) {
             by_tracer.insert(name.to_owned(), Node::Client(number));
-            clients.extend(tracers[name].client_id.clone().map(|id| (id, number)));
+            if let Some(id) = &tracers[name].client_id {
+                clients.insert(id.clone(), number);
+            }
         }
         Ok(Nodes { by_tracer, servers, clients })
     }
@@ -123,12 +136,15 @@ fn assign_numbers<'a>(names: impl Iterator<Item = &'a str>, max: u32) -> Vec<(&'
     for name in names {
         let digits = name.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
         match digits.parse() {
-            Ok(number) if (1..=max).contains(&number) && taken.insert(number) => {
+            Ok(number) if (1..=max).contains(&number) && !taken.contains(&number) => {
+                taken.insert(number);
                 numbered.push((name, number));
             }
             _ => others.push(name),
         }
     }
-    numbered.extend(others.into_iter().zip((1..).filter(|number| !taken.contains(number))));
+
+    let free_numbers = (1..).filter(|number| !taken.contains(number));
+    numbered.extend(others.into_iter().zip(free_numbers));
     numbered
 }

@@ -26,6 +26,7 @@ pub(crate) fn convert(
     let nodes = Nodes::new(&entries)?;
     let header = header(&entries, &nodes);
 
+    // The trace begins with a record for each tracer, which says what node it is.
     let mut builder = Builder::default();
     let mut tracers: Vec<_> = nodes.by_tracer.iter().collect();
     tracers.sort_by_key(|(_, node)| **node);
@@ -35,14 +36,15 @@ pub(crate) fn convert(
     }
 
     for (entry, event) in entries.iter().zip(events::convert(&entries, &nodes)) {
-        // It has no fields, and would precede the start of every node.
+        // Skip CreateTrace. It has no fields, and would precede the start of every node.
         if entry.tag != CREATE_TRACE {
             builder.add(entry, nodes.of(entry), event);
         }
     }
 
     if !is_cut {
-        // A tracing server can be stopped at any time, so no event is owed.
+        // Mark the run as not completed, so that no rule expects further events. A tracing server
+        // can be stopped at any time.
         let event = Event::RunEnd { records: builder.records.len() as u64, completed: false };
         builder.push(last_line, Node::Run, event, None);
     }
@@ -50,7 +52,8 @@ pub(crate) fn convert(
 }
 
 fn header(entries: &[Entry], nodes: &Nodes) -> Header {
-    // Each log numbers its nodes and records independently, so two must not pass for one run.
+    // Use a hash of the log as the seed. Each log numbers its nodes and records independently, so
+    // two must not pass for one run.
     let mut hash = Xxh3Default::new();
     for Entry { trace, tag, moment, .. } in entries {
         hash.update(format!("{} {trace} {tag}\n", moment.tracer).as_bytes());
@@ -67,7 +70,11 @@ fn header(entries: &[Entry], nodes: &Nodes) -> Header {
 }
 
 /// An entry's clock, and the stamp of its record.
-type Converted<'a> = (&'a Moment, Stamp);
+#[derive(Clone, Copy)]
+struct Converted<'a> {
+    moment: &'a Moment,
+    at: Stamp,
+}
 
 #[derive(Default)]
 struct Builder<'a> {
@@ -83,32 +90,45 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
+    /// Adds the record for an entry, with the cause that its clock implies.
     fn add(&mut self, entry: &'a Entry, node: Node, event: Event) {
+        // Forget the tracer's earlier entries if its clock has started again.
         let moment = &entry.moment;
         let own = self.tracers.entry(&moment.tracer).or_default();
-        if own.last().is_some_and(|(last, _)| last.own_counter() > moment.own_counter()) {
+        if own.last().is_some_and(|last| last.moment.own_counter() > moment.own_counter()) {
             own.clear();
         }
 
-        // A token identifies its sender even if the sender's clock has started again.
-        let token = entry.text("Token");
-        let sender = token.as_ref().filter(|_| entry.tag == RECEIVE_TOKEN);
-        let mut causes = match sender.and_then(|token| self.tokens.get(token)) {
-            Some(sender) => vec![*sender],
+        // Prefer a token, which identifies its sender even if the sender's clock has started again.
+        let mut causes = match self.token_sender(entry) {
+            Some(sender) => vec![sender],
             None => self.causes(moment),
         };
 
-        // A record has one cause. There are more only if receipts were removed from the log.
-        let cause = causes.pop().map(|(_, at)| at);
-        for (_, at) in causes {
+        // A record has only one cause, so add a receipt for each of the others. There are others
+        // only if receipts were removed from the log.
+        let cause = causes.pop().map(|cause| cause.at);
+        for other in causes {
             let name = RECEIVE_TOKEN.to_owned();
             let receipt = Event::Logged { name, fields: Fields::new(), span: None };
-            self.push(entry.line, node, receipt, Some(at));
+            self.push(entry.line, node, receipt, Some(other.at));
         }
 
-        let at = self.push(entry.line, node, event, cause);
-        self.tracers.entry(&moment.tracer).or_default().push((moment, at));
-        self.tokens.extend(token.filter(|_| entry.tag == GENERATE_TOKEN).zip(Some((moment, at))));
+        let converted = Converted { moment, at: self.push(entry.line, node, event, cause) };
+        self.tracers.entry(&moment.tracer).or_default().push(converted);
+        if entry.tag == GENERATE_TOKEN
+            && let Some(token) = entry.text("Token")
+        {
+            self.tokens.insert(token, converted);
+        }
+    }
+
+    /// If this entry receives a token, returns the entry that generated it.
+    fn token_sender(&self, entry: &Entry) -> Option<Converted<'a>> {
+        if entry.tag != RECEIVE_TOKEN {
+            return None;
+        }
+        self.tokens.get(&entry.text("Token")?).copied()
     }
 
     /// Returns the latest entries of other tracers that this clock covers, except for those that
@@ -118,17 +138,19 @@ impl<'a> Builder<'a> {
         let mut causes: Vec<Converted<'a>> = Vec::new();
         for (tracer, count) in moment.clock.iter().filter(|(name, _)| **name != moment.tracer) {
             let Some(entries) = self.tracers.get(tracer.as_str()) else { continue };
-            let covered = entries.partition_point(|(other, _)| other.own_counter() <= *count);
-            let Some(&(latest, at)) = entries[..covered].last() else { continue };
-            if !previous.into_iter().chain(&causes).any(|(other, _)| latest.happened_before(other))
-            {
-                causes.retain(|(other, _)| !other.happened_before(latest));
-                causes.push((latest, at));
+            let covered = entries.partition_point(|other| other.moment.own_counter() <= *count);
+            let Some(&latest) = entries[..covered].last() else { continue };
+
+            let mut known = previous.into_iter().chain(&causes);
+            if !known.any(|other| latest.moment.happened_before(other.moment)) {
+                causes.retain(|other| !other.moment.happened_before(latest.moment));
+                causes.push(latest);
             }
         }
         causes
     }
 
+    /// Adds a node's next record, and returns its stamp. A restart begins a new incarnation.
     fn push(&mut self, line: u64, node: Node, event: Event, cause: Option<Stamp>) -> Stamp {
         let last = self.last.entry(node).or_insert(Stamp { node, inc: 1, seq: 0 });
         if matches!(event, Event::ServerStart { .. }) {

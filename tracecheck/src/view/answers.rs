@@ -12,11 +12,17 @@ use tracecheck_schema::{Record, Server, Stamp, Term};
 /// The number of operations that the summary lists. The time axis shows all.
 const MAX_LISTED_OPERATIONS: usize = 12;
 
+/// The flags of a line.
+const DETAIL: u8 = 1;
+const SETBACK: u8 = 2;
+
+// The tuple structs below become JSON arrays, which keeps a page small.
+
 /// An answer's title, conclusion and lines.
 #[derive(Serialize)]
 struct ShownAnswer(String, String, Vec<ShownLine>);
 
-/// A line's event, its text, and its flags: 1 for a detail, 2 for a setback.
+/// A line's event, its text, and its flags.
 #[derive(Serialize)]
 struct ShownLine(Place, u32, u8);
 
@@ -90,9 +96,17 @@ impl AnswerData {
     fn convert(&mut self, answer: Answer, indexes: &Indexes) -> ShownAnswer {
         let mut lines = Vec::new();
         for line in answer.lines {
-            let place =
-                indexes.get(&line.at).map_or(Place::Time(line.time), |at| Place::Event(*at));
-            let flags = u8::from(line.is_detail) + 2 * u8::from(line.is_setback);
+            let place = match indexes.get(&line.at) {
+                Some(index) => Place::Event(*index),
+                None => Place::Time(line.time),
+            };
+            let mut flags = 0;
+            if line.is_detail {
+                flags |= DETAIL;
+            }
+            if line.is_setback {
+                flags |= SETBACK;
+            }
             lines.push(ShownLine(place, self.texts.intern(line.text), flags));
         }
         ShownAnswer(answer.title, answer.conclusion, lines)

@@ -3,6 +3,7 @@
 //!
 //! The judge has already determined which of the two applies.
 
+use super::Window;
 use crate::Verdict;
 use crate::linear::{self, Budget, Explanation, History, orders};
 use indexmap::IndexSet;
@@ -94,11 +95,13 @@ impl MentionedOperations {
             return 0;
         }
         let set = ops.into_iter().map(|op| self.operation_number(op)).collect();
-        u32::try_from(self.sets.insert_full(set).0 + 1).unwrap_or(0)
+        let (index, _) = self.sets.insert_full(set);
+        u32::try_from(index + 1).unwrap_or(0)
     }
 
     fn operation_number(&mut self, op: Op) -> u32 {
-        u32::try_from(self.operations.insert_full(op).0).unwrap_or(u32::MAX)
+        let (index, _) = self.operations.insert_full(op);
+        u32::try_from(index).unwrap_or(u32::MAX)
     }
 }
 
@@ -126,18 +129,18 @@ impl Clients {
     }
 
     /// Returns the client data for the referenced operations. `verdict` is the judge's
-    /// linearizability verdict; `page` has the number of records before the page, and the number on
-    /// it.
+    /// linearizability verdict.
     pub(super) fn data(
         &self,
         mut mentioned: MentionedOperations,
         verdict: Option<&Verdict>,
-        page: (u64, u64),
+        window: Window,
     ) -> ClientData {
         if mentioned.operations.is_empty() {
             return ClientData::default();
         }
 
+        // Search for the contradiction if the judge has found one, and otherwise for an order.
         let mut contradiction = None;
         let mut note = None;
         let mut positions = Positions::default();
@@ -160,7 +163,7 @@ impl Clients {
 
         let mut operations = Vec::new();
         for &op in &mentioned.operations {
-            let shown = self.show(op, &positions, page);
+            let shown = self.show(op, &positions, window);
             operations.push(shown.unwrap_or_else(|| ShownOperation::placeholder_operation(op)));
         }
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
@@ -183,17 +186,14 @@ impl Clients {
     }
 
     /// Returns `None` if the operation's invocation is not in the trace.
-    fn show(
-        &self,
-        op: Op,
-        positions: &Positions,
-        (before, count): (u64, u64),
-    ) -> Option<ShownOperation> {
+    fn show(&self, op: Op, positions: &Positions, window: Window) -> Option<ShownOperation> {
         let number = *self.indexes.get(&op)?;
         let operation = self.history.get(number)?;
         let records = self.operations.get(number)?;
-        let index_on_page =
-            |record: u64| record.checked_sub(before + 1).filter(|index| *index < count);
+        // Records are numbered from 1.
+        let index_on_page = |record: u64| {
+            record.checked_sub(window.skipped + 1).filter(|index| *index < window.count)
+        };
         let has_returned = records.returned.is_some();
         Some(ShownOperation {
             key: operation.call.key().to_owned(),

@@ -26,7 +26,8 @@ impl<T> Default for Interner<T> {
 
 impl<T: Hash + Eq> Interner<T> {
     pub(super) fn intern(&mut self, value: T) -> u32 {
-        u32::try_from(self.0.insert_full(value).0).unwrap_or(u32::MAX)
+        let (index, _) = self.0.insert_full(value);
+        u32::try_from(index).unwrap_or(u32::MAX)
     }
 }
 
@@ -37,7 +38,7 @@ impl<T: Serialize> Serialize for Interner<T> {
 }
 
 /// A server's view: term, role, vote, leader and commit index. Servers are numbers, with 0 for
-/// none.
+/// none. It becomes a JSON array, which keeps a page small.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub(super) struct ServerView(u64, u8, u8, u8, u64);
 
@@ -70,19 +71,18 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(records: &[Record], servers: &[Server]) -> Nodes {
-        let seen = records.iter().flat_map(|record| match placement(record) {
-            Placement::Column(node) => [node, record.at.node],
-            Placement::Row => [record.at.node; 2],
-        });
-        let nodes: BTreeSet<Node> =
-            seen.chain(servers.iter().map(|server| Node::from(*server))).collect();
-        let filter_nodes = |is_match: fn(&Node) -> bool| nodes.iter().copied().filter(is_match);
-        let clients = filter_nodes(|node| matches!(node, Node::Client(_)));
-        let lanes = clients.chain(filter_nodes(|node| matches!(node, Node::Server(_)))).collect();
-        Nodes {
-            lanes,
-            others: filter_nodes(|node| matches!(node, Node::Run | Node::Net)).collect(),
+        let mut all: BTreeSet<Node> = servers.iter().map(|server| Node::from(*server)).collect();
+        for record in records {
+            all.insert(record.at.node);
+            if let Placement::Column(node) = placement(record) {
+                all.insert(node);
+            }
         }
+
+        let (others, mut lanes): (Vec<Node>, Vec<Node>) =
+            all.into_iter().partition(|node| matches!(node, Node::Run | Node::Net));
+        lanes.sort_by_key(|node| matches!(node, Node::Server(_)));
+        Nodes { lanes, others }
     }
 
     /// Returns the index of a node's lane.
@@ -90,10 +90,14 @@ impl Nodes {
         self.lanes.iter().position(|other| *other == node)
     }
 
+    /// Returns a node's number: the lanes come first, then the other nodes.
     fn number(&self, node: Node) -> usize {
-        let other =
-            || self.lanes.len() + self.others.iter().position(|other| *other == node).unwrap_or(0);
-        self.lane(node).unwrap_or_else(other)
+        match self.lane(node) {
+            Some(lane) => lane,
+            None => {
+                self.lanes.len() + self.others.iter().position(|other| *other == node).unwrap_or(0)
+            }
+        }
     }
 }
 
@@ -135,9 +139,10 @@ impl Columns {
         mentioned: &mut MentionedOperations,
     ) -> Columns {
         let mut columns = Columns::default();
-        let mut last = BTreeMap::new();
+        let mut last_stamps = BTreeMap::new();
         let mut now = 0;
         for (index, (record, cause)) in records.iter().zip(&inquiry.causes).enumerate() {
+            // Where and when it happened.
             let Stamp { node, inc, seq } = record.at;
             let lane = match placement(record) {
                 Placement::Column(node) => nodes.lane(node),
@@ -146,15 +151,22 @@ impl Columns {
             columns.place.push(columns.places.intern((nodes.number(node), lane)));
             columns.time.push(record.t_ns.cast_signed().wrapping_sub(now));
             now = record.t_ns.cast_signed();
+
+            // What happened, and the resulting state.
             columns.action.push(record.event.action() as u8);
             columns.phrase.push(columns.phrases.intern(inquiry.phrase(index)));
             columns.body.push(columns.bodies.intern(format_body(record, inquiry)));
-            let state_id = record.state.map(|state| columns.beliefs.intern(state.into()) + 1);
-            columns.belief.push(state_id.unwrap_or(0));
+            let belief = record.state.map_or(0, |state| columns.belief(state));
+            columns.belief.push(belief);
+
+            // What it refers to.
             let distance = cause.map_or(0, |cause| index - cause);
             columns.cause.push(u32::try_from(distance).unwrap_or(0));
             columns.about.push(mentioned.operation_set(inquiry.subjects.ops(&record.event)));
-            if last.insert(node, (inc, seq)) != Some((inc, seq.wrapping_sub(1))) {
+
+            // Store the stamp only if it does not follow from the node's previous one.
+            let previous = last_stamps.insert(node, record.at);
+            if previous != Some(Stamp { node, inc, seq: seq.wrapping_sub(1) }) {
                 columns.jumps.push((index, inc, seq));
             }
         }

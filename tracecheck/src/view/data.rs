@@ -1,23 +1,23 @@
 //! A page's data, as a single JSON object.
 
-use super::View;
 use super::answers::AnswerData;
 use super::clients::{ClientData, MentionedOperations};
 use super::columns::{Columns, Nodes};
+use super::history::LINEARIZABILITY_RULE;
 use super::logs::Change;
 use super::protocol;
 use super::shards::ShardData;
 use super::summary::Summary;
+use super::{View, Window};
 use crate::answers::Inquiry;
 use crate::answers::fault_periods::FaultPeriod;
-use crate::messages::LostMessage;
 use crate::story::shard_of_failure;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Durability, Index, Node, Record, Term, Trace};
 
 /// A page's data. The page must not trust the strings in it, because a trace can come from any
-/// source.
+/// source. Tuples become JSON arrays, which keeps the page small.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Data {
@@ -40,6 +40,7 @@ pub(super) struct Data {
     start: u64,
     lines: bool,
     verdict: Summary,
+    /// The name and the family of each event.
     actions: Vec<(&'static str, &'static str)>,
     /// The name and the meaning of each family of events.
     families: Vec<(&'static str, &'static str)>,
@@ -56,6 +57,7 @@ pub(super) struct Data {
     /// The log contents that changes refer to by number. Each lists the first index and the term of
     /// every run of entries with the same term.
     runs: Vec<Vec<(Index, Term)>>,
+    /// The periods of faults, each with its server's lane.
     faults: Vec<(usize, FaultPeriod)>,
     /// For each record inside a span, its index and that of the outermost SpanStart on the page.
     spans: Vec<(usize, usize)>,
@@ -66,14 +68,16 @@ pub(super) struct Data {
 }
 
 impl Data {
-    pub(super) fn new(view: View, file: &str, cut: Option<&str>, has_seed: bool) -> Data {
+    /// `seed` is `None` if the run was not simulated.
+    pub(super) fn new(view: View, file: &str, cut: Option<&str>, seed: Option<u64>) -> Data {
         let View {
             header,
             verdicts,
             violations,
             records,
-            left_out,
-            mut servers,
+            omitted_before,
+            omitted_after,
+            mut prelude,
             clients,
             shards,
             options,
@@ -82,38 +86,51 @@ impl Data {
             ..
         } = view;
         let records: Vec<Record> = records.into();
+        let window = Window { skipped: omitted_before, count: records.len() as u64 };
         let nodes = Nodes::new(&records, &header.servers);
-        for (index, record) in records.iter().enumerate() {
-            servers.logs.add(index, record);
-        }
-        let inquiry = Inquiry::after(servers.background, &header, &records, options.lines);
+        let inquiry = Inquiry::after(prelude.background, &header, &records, options.lines);
         let mut mentioned = MentionedOperations::default();
         let mut columns = Columns::new(&records, &inquiry, &nodes, &mut mentioned);
-        let lost_row = |message: &LostMessage| (message.sent, message.lost, nodes.lane(message.to));
-        let before = nodes.lanes.iter().map(|node| servers.states.get(node));
-        let before = before.map(|state| state.map_or(0, |state| columns.belief(*state))).collect();
-        let (mut logs, runs) = servers.logs.finish();
-        let take_log =
-            |node: &Node| node.server().and_then(|server| logs.remove(&server)).unwrap_or_default();
-        let fault_row =
-            |period: &FaultPeriod| Some((nodes.lane(period.server.into())?, period.clone()));
+
+        // Follow each lane's state and log, starting from what the omitted records have left.
+        for (index, record) in records.iter().enumerate() {
+            prelude.logs.add(index, record);
+        }
+        let (mut changes, runs) = prelude.logs.finish();
+        let mut before = Vec::new();
+        let mut logs = Vec::new();
+        for node in &nodes.lanes {
+            before.push(prelude.states.get(node).map_or(0, |state| columns.belief(*state)));
+            logs.push(node.server().and_then(|server| changes.remove(&server)).unwrap_or_default());
+        }
+
+        // Place the lost messages, the faults and the simulated servers in their lanes.
+        let mut gone = Vec::new();
+        for message in &inquiry.lost_messages {
+            gone.push((message.sent, message.lost, nodes.lane(message.to)));
+        }
+        let mut faults = Vec::new();
+        for period in &inquiry.faults {
+            if let Some(lane) = nodes.lane(period.server.into()) {
+                faults.push((lane, period.clone()));
+            }
+        }
+        let scripted =
+            header.scripted.iter().filter_map(|server| nodes.lane((*server).into())).collect();
+
         let focus = violations
             .first()
             .and_then(|first| shard_of_failure(&records, &first.witnesses, &first.sentence));
         Data {
-            shards: shards.data(&nodes, (left_out.0, records.len() as u64), focus),
+            shards: shards.data(&nodes, window, focus),
             file: file.to_owned(),
             run: header.run.name.clone(),
             // A string, because seeds can exceed JavaScript's safe integer range.
-            seed: has_seed.then(|| header.run.seed.to_string()),
+            seed: seed.map(|seed| seed.to_string()),
             kit: header.kit.clone(),
             disks: header.durability == Durability::Real,
-            scripted: header
-                .scripted
-                .iter()
-                .filter_map(|server| nodes.lane((*server).into()))
-                .collect(),
-            left_out,
+            scripted,
+            left_out: (omitted_before, omitted_after),
             cut: cut.map(str::to_owned),
             start: records.first().map_or(0, |record| record.t_ns),
             lines: options.lines,
@@ -124,18 +141,14 @@ impl Data {
                 .collect(),
             families: Trace::ALL.iter().map(|family| (family.name(), family.contents())).collect(),
             answers: AnswerData::new(&inquiry, &records, comparison),
-            gone: inquiry.lost_messages.iter().map(lost_row).collect(),
+            gone,
             before,
             spans: protocol::outermost_spans(&records),
             published: protocol::published_fields(&records),
-            logs: nodes.lanes.iter().map(take_log).collect(),
+            logs,
             runs,
-            faults: inquiry.faults.iter().filter_map(fault_row).collect(),
-            clients: clients.data(
-                mentioned,
-                verdicts.get("K6"),
-                (left_out.0, records.len() as u64),
-            ),
+            faults,
+            clients: clients.data(mentioned, verdicts.get(LINEARIZABILITY_RULE), window),
             records: columns,
             names,
             nodes,

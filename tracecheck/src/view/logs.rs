@@ -7,7 +7,7 @@
 use crate::overwrites::{LogTerms, Runs};
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Event, Index, Record, Server};
 
@@ -30,11 +30,26 @@ struct Log {
     changes: Vec<Change>,
 }
 
-/// The state of a log after an event. The fields are the event's index, the last log index, the
-/// snapshot index, the last applied index, the last durable index, and the number that identifies
-/// its runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Change(usize, Index, Index, Index, Index, usize);
+/// The state of a log after an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Change {
+    /// The event's index on the page.
+    event: usize,
+    last: Index,
+    snapshot: Index,
+    applied: Index,
+    durable: Index,
+    /// The number that identifies the log's runs.
+    runs: usize,
+}
+
+/// Writes a JSON array, which keeps a page small.
+impl Serialize for Change {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Change { event, last, snapshot, applied, durable, runs } = self;
+        (event, last, snapshot, applied, durable, runs).serialize(serializer)
+    }
+}
 
 impl Log {
     /// Applies an event. Returns `false` if this changes nothing on the page.
@@ -68,17 +83,24 @@ impl Logs {
     pub(super) fn add(&mut self, index: usize, record: &Record) {
         let Some(server) = record.server() else { return };
         let log = self.servers.entry(server).or_default();
-        if !log.add(record) {
+        let has_changed = log.add(record);
+        if !has_changed {
             return;
         }
-        let runs = match self.runs.get_index_of(&log.terms.runs) {
-            Some(index) => index,
-            None => self.runs.insert_full(log.terms.runs.clone()).0,
-        };
-        let change = Change(index, log.terms.last, log.snapshot, log.applied, log.durable, runs);
-        match log.changes.last_mut().filter(|last| last.0 == index) {
-            Some(last) => *last = change,
-            None => log.changes.push(change),
+
+        // Look the runs up first, so that they are cloned only if they are new.
+        let runs = self.runs.get_index_of(&log.terms.runs).unwrap_or(self.runs.len());
+        if runs == self.runs.len() {
+            self.runs.insert(log.terms.runs.clone());
+        }
+
+        // All records before the page have index 0, and only their final result is needed.
+        let Log { snapshot, applied, durable, .. } = *log;
+        let change =
+            Change { event: index, last: log.terms.last, snapshot, applied, durable, runs };
+        match log.changes.last_mut() {
+            Some(previous) if previous.event == index => *previous = change,
+            _ => log.changes.push(change),
         }
     }
 

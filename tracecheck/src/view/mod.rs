@@ -73,9 +73,12 @@ pub struct View {
     stopwatch: Stopwatch,
     /// The record that the page must show; `None` once it has arrived, or if there is none.
     awaited_record: Option<Stamp>,
+    /// The records on the page. If `options.lines` is set, their `t_ns` is a line number.
     records: VecDeque<Record>,
-    left_out: (u64, u64),
-    servers: Servers,
+    /// The number of records before and after those on the page.
+    omitted_before: u64,
+    omitted_after: u64,
+    prelude: Prelude,
     clients: Clients,
     shards: ShardChanges,
     /// The original names of the nodes of a DistributedClocks log.
@@ -83,13 +86,20 @@ pub struct View {
     comparison: Option<Comparison>,
 }
 
-/// What the records before the page have left behind. They all have index 0, so only the last
-/// change is kept.
-struct Servers {
+/// The state of the servers when the page begins, built from the records that are omitted before
+/// it.
+struct Prelude {
     logs: Logs,
     background: Background,
-    /// The state of each server before the first record on the page.
     states: BTreeMap<Node, State>,
+}
+
+/// The part of a run's records that is on the page.
+#[derive(Clone, Copy)]
+struct Window {
+    /// The number of records before the page.
+    skipped: u64,
+    count: u64,
 }
 
 impl View {
@@ -100,21 +110,30 @@ impl View {
         violations: Vec<Violation>,
         options: Options,
     ) -> View {
-        let first = violations.first().and_then(|violation| violation.witnesses.last());
-        let awaited_record = first.map(|witness| witness.at).filter(|_| options.from.is_none());
-        let options = Options { lines: options.lines || header.kit == TRACING_KIT, ..options };
-        let logs = Logs::default();
-        let background = Background::new(header);
+        // Unless a start was chosen, the page must show the last witness of the first violation.
+        let awaited_record = match violations.first() {
+            Some(first) if options.from.is_none() => {
+                first.witnesses.last().map(|witness| witness.at)
+            }
+            _ => None,
+        };
+        let lines = options.lines || header.kit == TRACING_KIT;
+        let prelude = Prelude {
+            logs: Logs::default(),
+            background: Background::new(header),
+            states: BTreeMap::new(),
+        };
         View {
             header: header.clone(),
             verdicts,
             violations,
-            options: Options { limit: options.limit.max(1), ..options },
+            options: Options { limit: options.limit.max(1), lines, ..options },
             stopwatch: Stopwatch::default(),
             awaited_record,
             records: VecDeque::new(),
-            left_out: (0, 0),
-            servers: Servers { logs, background, states: BTreeMap::new() },
+            omitted_before: 0,
+            omitted_after: 0,
+            prelude,
             clients: Clients::default(),
             shards: ShardChanges::default(),
             names: BTreeMap::new(),
@@ -141,56 +160,82 @@ impl View {
         if is_rule_declaration(&record) && self.awaited_record != Some(record.at) {
             return;
         }
+        self.follow_whole_run(&record);
+
+        // Omit the records before the chosen start.
+        let from = self.options.from.map_or(0, |from| self.stopwatch.since_start(from));
+        if self.records.is_empty() && record.t_ns < from {
+            self.omit_before(&record);
+            return;
+        }
+
+        // Omit the records after a full page, unless the awaited one is still to come.
+        if self.records.len() >= self.options.limit && self.awaited_record.is_none() {
+            self.omit_after(&record);
+            return;
+        }
+
+        // A DistributedClocks log has no times, so the page shows line numbers in their place.
+        if self.header.kit == TRACING_KIT {
+            record.t_ns /= NS_PER_LINE;
+        }
+        self.show(record);
+    }
+
+    /// Collects what the page needs from every record, whether it is shown or not.
+    fn follow_whole_run(&mut self, record: &Record) {
         if let Some(KitEvent::Tracer { node, identity }) = KitEvent::decode(&record.event) {
             self.names.insert(node, identity);
         }
         self.clients.add(&record.event);
-        self.shards.add(&record);
-        let limit = self.options.limit;
-        let from = self.options.from.map_or(0, |from| self.stopwatch.since_start(from));
-        if self.records.is_empty() && record.t_ns < from {
-            return self.omit(&record);
-        }
-        if self.header.kit == TRACING_KIT {
-            record.t_ns /= NS_PER_LINE;
-        }
-        if self.records.len() >= limit && self.awaited_record.is_none() {
-            // An entry on the page may be executed only later.
-            self.servers.background.subjects.observe(&record.event);
-            self.left_out.1 += 1;
-            return;
-        }
+        self.shards.add(record);
+    }
+
+    /// Puts a record on the page, and drops the oldest ones to make room.
+    fn show(&mut self, record: Record) {
         if self.awaited_record == Some(record.at) {
             self.awaited_record = None;
         }
         self.records.push_back(record);
-        // Reserve most of the page for the events leading up to the violation, and an eighth for
-        // those after it.
+
+        // Until the awaited record arrives, leave an eighth of the page for the events after it.
+        let limit = self.options.limit;
         let capacity = if self.awaited_record.is_some() { limit - limit / 8 } else { limit };
         while self.records.len() > capacity {
-            let Some(first) = self.records.pop_front() else { break };
-            self.omit(&first);
+            let Some(oldest) = self.records.pop_front() else { break };
+            self.omit_before(&oldest);
         }
     }
 
-    fn omit(&mut self, record: &Record) {
-        self.left_out.0 += 1;
-        self.servers.logs.add(0, record);
-        self.servers.background.add(0, record);
+    /// Adds a record to the prelude. It gets index 0, so that its effects show from the first row
+    /// on.
+    fn omit_before(&mut self, record: &Record) {
+        self.omitted_before += 1;
+        self.prelude.logs.add(0, record);
+        self.prelude.background.add(0, record);
         if let Some(state) = record.state {
-            self.servers.states.insert(record.at.node, state);
+            self.prelude.states.insert(record.at.node, state);
         }
+    }
+
+    /// Counts a record after the page. It may still reveal the operation in an entry on the page.
+    fn omit_after(&mut self, record: &Record) {
+        self.omitted_after += 1;
+        self.prelude.background.subjects.observe(&record.event);
     }
 
     /// Returns the page. `file` is the trace's file name. `cut` explains why the trace could not be
     /// read completely, if applicable.
     pub fn page(self, file: &str, cut: Option<&str>) -> Page {
         let events = self.records.len();
-        let omitted = self.left_out;
+        let left_out = (self.omitted_before, self.omitted_after);
+
         let RunId { name, seed } = &self.header.run;
-        let has_seed = !self.options.lines && !self.stopwatch.is_real();
-        let title = if has_seed { format!("{name}, seed {seed}") } else { name.clone() };
-        let data = data::Data::new(self, file, cut, has_seed);
-        Page { html: page::html(&title, &data), events, left_out: omitted }
+        let is_simulated = !self.options.lines && !self.stopwatch.is_real();
+        let title = if is_simulated { format!("{name}, seed {seed}") } else { name.clone() };
+        let seed = if is_simulated { Some(*seed) } else { None };
+
+        let data = data::Data::new(self, file, cut, seed);
+        Page { html: page::html(&title, &data), events, left_out }
     }
 }

@@ -1,5 +1,6 @@
 //! The groups of a sharded run, and when each of them served or froze each shard.
 
+use super::Window;
 use super::columns::Nodes;
 use serde::Serialize;
 use tracecheck_judge::shards::Shards;
@@ -9,10 +10,21 @@ use tracecheck_schema::{GroupId, Record, Shard, ShardStatus};
 #[derive(Default)]
 pub(super) struct ShardChanges {
     shards: Shards,
+    /// The number of records so far.
     records: u64,
-    changes: Vec<(u64, GroupId, Shard, ShardStatus)>,
+    changes: Vec<StatusChange>,
 }
 
+/// A group's new status for a shard.
+struct StatusChange {
+    /// The index of the record in the whole run.
+    record: u64,
+    group: GroupId,
+    shard: Shard,
+    status: ShardStatus,
+}
+
+/// A page's shard data.
 #[derive(Serialize)]
 pub(super) struct ShardData {
     groups: Vec<GroupData>,
@@ -31,42 +43,39 @@ struct GroupData {
 impl ShardChanges {
     pub(super) fn add(&mut self, record: &Record) {
         self.shards.observe(record);
-        let changed = self
-            .shards
-            .transitions
-            .iter()
-            .filter(|change| change.statuses().0 != change.statuses().1);
-        self.changes.extend(
-            changed.map(|change| (self.records, change.group, change.shard, change.after.status)),
-        );
+        for transition in &self.shards.transitions {
+            let (before, after) = transition.statuses();
+            if before != after {
+                self.changes.push(StatusChange {
+                    record: self.records,
+                    group: transition.group,
+                    shard: transition.shard,
+                    status: transition.after.status,
+                });
+            }
+        }
         self.records += 1;
     }
 
-    /// Returns the data for a page that omits `skipped` records and then shows `count`.
-    pub(super) fn data(
-        &self,
-        nodes: &Nodes,
-        (skipped, count): (u64, u64),
-        focus: Option<Shard>,
-    ) -> ShardData {
-        let group = |(id, servers): (GroupId, &[_])| {
-            let changes = self
-                .changes
-                .iter()
-                .filter(|(index, group, ..)| *group == id && *index < skipped + count);
-            GroupData {
-                name: id.to_string(),
-                lanes: servers
-                    .iter()
-                    .filter_map(|server| nodes.lane(tracecheck_schema::Node::Server(*server)))
-                    .collect(),
-                changes: changes
-                    .map(|(index, _, shard, status)| {
-                        (index.saturating_sub(skipped), *shard, *status)
-                    })
-                    .collect(),
+    pub(super) fn data(&self, nodes: &Nodes, window: Window, focus: Option<Shard>) -> ShardData {
+        let mut groups = Vec::new();
+        for (group, servers) in self.shards.groups() {
+            let lanes = servers.iter().filter_map(|server| nodes.lane((*server).into())).collect();
+            let changes = self.changes_of(group, window);
+            groups.push(GroupData { name: group.to_string(), lanes, changes });
+        }
+        ShardData { groups, focus }
+    }
+
+    /// Returns a group's changes up to the end of the page. Those before the page get index 0.
+    fn changes_of(&self, group: GroupId, window: Window) -> Vec<(u64, Shard, ShardStatus)> {
+        let mut changes = Vec::new();
+        for change in &self.changes {
+            if change.group == group && change.record < window.skipped + window.count {
+                let index = change.record.saturating_sub(window.skipped);
+                changes.push((index, change.shard, change.status));
             }
-        };
-        ShardData { groups: self.shards.groups().map(group).collect(), focus }
+        }
+        changes
     }
 }

@@ -9,6 +9,11 @@ use tracecheck::schema::{Action, Node, Record, Stamp, Trace};
 use tracecheck::{ColumnOptions, RuleInfo, UnknownRule, Verdict, Violation};
 use tracecheck::{columns_of_run, escape_control, judge_text, rules};
 
+/// The length of the longest rule ID, such as `E10`.
+const MAX_RULE_ID_LENGTH: usize = 3;
+/// The most typing errors that a name may have for an event to be suggested.
+const MAX_TYPOS: usize = 3;
+
 /// Returns the end of the program's help text.
 pub(crate) fn describe_families() -> String {
     let lines =
@@ -57,10 +62,13 @@ pub(crate) fn print_schema(out: &mut Output) -> anyhow::Result<Status> {
     Ok(Status::Pass)
 }
 
+/// Explains the rule or the event with this name.
 pub(crate) fn run(name: &str, out: &mut Output) -> anyhow::Result<Status> {
     if let Some(info) = tracecheck::rule(&name.to_ascii_uppercase()) {
         return explain_rule(info, out);
     }
+
+    // Find the event with the most similar name, ignoring case and separators.
     let letters = name.replace(['_', '-'], "").to_ascii_lowercase();
     let distance = |action: &&Action| {
         strsim::damerau_levenshtein(&letters, &action.name().to_ascii_lowercase())
@@ -70,8 +78,10 @@ pub(crate) fn run(name: &str, out: &mut Output) -> anyhow::Result<Status> {
     let name = escape_control(name);
     match distance(&nearest) {
         0 => return explain_event(*nearest, out),
-        _ if name.len() <= 3 => print_error(&UnknownRule { id: name }.to_string()),
-        1..=3 => print_error(&format!("unknown event `{name}`; did you mean {}?", nearest.name())),
+        _ if name.len() <= MAX_RULE_ID_LENGTH => print_error(&UnknownRule { id: name }.to_string()),
+        1..=MAX_TYPOS => {
+            print_error(&format!("unknown event `{name}`; did you mean {}?", nearest.name()))
+        }
         _ => {
             print_error(&format!(
                 "unknown rule or event `{name}`; run `tracecheck rules` or `tracecheck events` to \
@@ -95,6 +105,7 @@ fn explain_event(action: Action, out: &mut Output) -> anyhow::Result<Status> {
         let text = format!("{} ({})", field.meaning, field.describe_type());
         out.paragraph(&format!("  {:<width$}  ", field.name), &text)?;
     }
+
     let types =
         entry.fields.iter().map(|field| (field.base_type.name, field.base_type.description));
     let types: BTreeMap<&str, &str> = types.collect();
@@ -105,12 +116,15 @@ fn explain_event(action: Action, out: &mut Output) -> anyhow::Result<Status> {
         out.paragraph(&format!("  {name}: "), description)?;
     }
 
+    // List the rules that read this event in particular.
     let readers = rules().iter().filter(|info| !info.events().is_empty() && info.reads(action));
     let ids: Vec<&str> = readers.map(|info| info.id).collect();
     if !ids.is_empty() {
         out.line("")?;
         out.paragraph("Read by: ", &ids.join(" "))?;
     }
+
+    // Take an example from the traces that illustrate the rules.
     let pattern = format!("\"action\":\"{}\"", action.name());
     let mut lines = rules().iter().flat_map(|info| info.example.lines());
     if let Some(example) = lines.find(|line| line.contains(&pattern)) {
@@ -126,6 +140,7 @@ fn explain_rule(info: &RuleInfo, out: &mut Output) -> anyhow::Result<Status> {
     out.paragraph("Reads: ", &families_of(info))?;
     out.line("")?;
     out.paragraph("", info.explanation)?;
+
     out.line("\nA run that violates it:\n")?;
     let (_, verdicts) = judge_text(info.example)?;
     let violation = match verdicts.get(info.id) {
@@ -146,12 +161,14 @@ fn explain_rule(info: &RuleInfo, out: &mut Output) -> anyhow::Result<Status> {
     Ok(Status::Pass)
 }
 
+/// Formats a rule's example as columns, clients first, with the violation's witnesses marked.
 fn format_example(text: &str, violation: &Violation, out: &Output) -> anyhow::Result<String> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
     let mut records: Vec<Record> = Vec::new();
     while let Some(next) = reader.next_record() {
         records.push(next?.1);
     }
+
     let notes: BTreeMap<Stamp, String> =
         violation.witnesses.iter().map(|witness| (witness.at, witness.note.clone())).collect();
     let clients =

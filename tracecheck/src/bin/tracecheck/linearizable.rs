@@ -75,6 +75,8 @@ struct Report<'a> {
 
 /// Above this number of operations, explaining a violation can take several seconds.
 const LONG_HISTORY_OPERATIONS: usize = 5_000;
+/// The most values that are tried as the initial one. Each requires a check of the whole history.
+const MAX_INITIAL_VALUES: usize = 3;
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
@@ -101,13 +103,7 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         explanation: None,
         notes: Vec::new(),
     };
-    let loaded = match input::open(path) {
-        Ok(input) => {
-            load(input, args.format.map(Format::from)).map_err(|error| format!("{name}: {error}"))
-        }
-        Err(error) => Err(error.to_string()),
-    };
-    let mut loaded = match loaded {
+    let mut loaded = match load_file(path, args) {
         Ok(loaded) => loaded,
         Err(problem) => {
             report.sentence = problem;
@@ -133,24 +129,31 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     let explaining = if needs_explanation { budget.explaining } else { 0 };
     let verdict = check(&loaded.history, Budget { explaining, ..budget });
 
+    conclude(&mut report, verdict, &mut loaded, args);
+    report
+}
+
+fn load_file(path: &str, args: &Args) -> Result<Loaded, String> {
+    let input = input::open(path).map_err(|error| error.to_string())?;
+    load(input, args.format.map(Format::from))
+        .map_err(|error| format!("{}: {error}", input::name(path)))
+}
+
+/// Adds the verdict to a report. It becomes unknown if the file does not prove it.
+fn conclude(report: &mut Report<'_>, verdict: Verdict, loaded: &mut Loaded, args: &Args) {
+    if let Verdict::Violation(explanation) = &verdict
+        && let Some(doubt) = doubt_about(explanation, loaded)
+    {
+        report.status = Status::Unknown;
+        report.sentence = doubt.to_owned();
+        return;
+    }
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
-        (Verdict::Violation(explanation), _) if !holds_in_causal_order(&explanation, loaded.causality.as_ref()) => (
-            Status::Unknown,
-            "the history is not linearizable in file order, but the vector clocks do not confirm \
-             that order"
-                .to_owned(),
-        ),
-        (Verdict::Violation(explanation), _) if depends_on_line(&explanation, loaded.open_line) => (
-            Status::Unknown,
-            "the history is not linearizable if its last line is complete, but that line has no \
-             newline; add one if nothing is missing"
-                .to_owned(),
-        ),
         (Verdict::Violation(explanation), _) => {
             let summary = explanation.sentence.clone();
             if !args.quiet {
-                report.notes.extend(client_names_note(&explanation, &loaded));
-                report.notes.extend(value_origin_note(&explanation, &mut loaded, args));
+                report.notes.extend(client_names_note(&explanation, loaded));
+                report.notes.extend(value_origin_note(&explanation, loaded, args));
             }
             report.explanation = Some(explanation);
             (Status::Fail, summary)
@@ -166,7 +169,23 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
             describe_linearizable(&loaded.history, keys, by_zones)
         }
     };
-    report
+}
+
+/// Returns why the file does not prove a violation, or `None` if it does.
+fn doubt_about(explanation: &Explanation, loaded: &Loaded) -> Option<&'static str> {
+    if !holds_in_causal_order(explanation, loaded.causality.as_ref()) {
+        return Some(
+            "the history is not linearizable in file order, but the vector clocks do not confirm \
+             that order",
+        );
+    }
+    if depends_on_line(explanation, loaded.open_line) {
+        return Some(
+            "the history is not linearizable if its last line is complete, but that line has no \
+             newline; add one if nothing is missing",
+        );
+    }
+    None
 }
 
 /// Returns the verdict on a history without a violation. A read without a result fits into any
@@ -177,7 +196,8 @@ fn describe_linearizable(history: &History, keys: usize, by_zones: usize) -> (St
     for operation in (0..history.len()).filter_map(|index| history.get(index)) {
         match operation.outcome {
             KvOutcome::Value { .. } | KvOutcome::Swapped { .. } => has_observation = true,
-            _ => unanswered += usize::from(operation.call.is_get()),
+            _ if operation.call.is_get() => unanswered += 1,
+            _ => {}
         }
     }
     if unanswered > 0 && !has_observation {
@@ -229,11 +249,11 @@ fn value_origin_note(
 ) -> Option<String> {
     let values: BTreeSet<String> =
         needed_operations(explanation).filter_map(observed_value).collect();
-    // Each value requires another check of the whole history.
-    if args.initial.is_some() || !explanation.minimal || values.len() > 3 {
+    if args.initial.is_some() || !explanation.minimal || values.len() > MAX_INITIAL_VALUES {
         return None;
     }
 
+    // Check whether only failed operations have written the observed values.
     let mut writes = Vec::new();
     for operation in (0..loaded.history.len()).filter_map(|index| loaded.history.get(index)) {
         if let KvCall::Put { value, .. } | KvCall::Cas { to: value, .. } = &operation.call
@@ -251,15 +271,18 @@ fn value_origin_note(
         ));
     }
 
+    // Try each of them as the initial value.
     let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
-    let value = values.into_iter().filter(|value| !value.is_empty()).find(|value| {
+    for value in values.iter().filter(|value| !value.is_empty()) {
         loaded.history.set_initial_value(value);
-        matches!(check(&loaded.history, budget), Verdict::Linearizable { .. })
-    })?;
-    Some(format!(
-        "The history would be linearizable if every key had the initial value {value:?}. If that \
-         is the case, use --initial {value:?}."
-    ))
+        if matches!(check(&loaded.history, budget), Verdict::Linearizable { .. }) {
+            return Some(format!(
+                "The history would be linearizable if every key had the initial value {value:?}. \
+                 If that is the case, use --initial {value:?}."
+            ));
+        }
+    }
+    None
 }
 
 /// Returns the operations that the violation cannot do without.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::columns::Table;
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::TRACING_KIT;
-use tracecheck::schema::{Event, Index, Kind, Node, Op, Record, Says, Server, Term};
+use tracecheck::schema::{Event, Header, Index, Kind, Node, Op, Record, Says, Server, Term};
 use tracecheck::{ColumnOptions, Overwrites, Stopwatch, Subjects, is_rule_declaration, term_of};
 
 #[derive(clap::Args)]
@@ -61,6 +61,7 @@ struct Filter<'a> {
     nodes: BTreeSet<Node>,
     /// Each server's last acknowledgement, which a heartbeat reply repeats.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
+    /// The number of heartbeat records that were left out.
     hidden: u64,
     /// Empty unless operations are selected.
     subjects: Subjects,
@@ -72,31 +73,53 @@ impl Args {
     }
 }
 
-impl Filter<'_> {
+impl<'a> Filter<'a> {
+    fn new(args: &'a Args) -> Filter<'a> {
+        Filter {
+            args,
+            nodes: args.node.iter().copied().collect(),
+            confirmed: BTreeMap::new(),
+            hidden: 0,
+            subjects: Subjects::default(),
+        }
+    }
+
+    /// Whether the options select this record. Counts it if it is hidden as a heartbeat.
     fn should_show(&mut self, record: &Record, stopwatch: &Stopwatch) -> bool {
-        let Args { trace, from, to, all, .. } = self.args;
-        let [from, to] = [from, to].map(|time| time.map(|time| stopwatch.since_start(time)));
-        let selected = trace.is_empty()
-            || trace.iter().any(|name| name == record.event.action().trace().name());
-        let is_in_time_range =
-            from.is_none_or(|from| record.t_ns >= from) && to.is_none_or(|to| record.t_ns <= to);
-        let involved_nodes = match &record.event {
+        let is_selected = self.is_in_family(&record.event)
+            && self.is_in_time_range(record, stopwatch)
+            && self.is_between_shown_nodes(&record.event)
+            && !is_rule_declaration(record)
+            && self.is_in_term(record)
+            && self.is_about_operation(&record.event);
+        if !is_selected {
+            return false;
+        }
+        if !self.args.all && self.is_heartbeat(record) {
+            self.hidden += 1;
+            return false;
+        }
+        true
+    }
+
+    fn is_in_family(&self, event: &Event) -> bool {
+        let families = &self.args.trace;
+        families.is_empty() || families.iter().any(|name| name == event.action().trace().name())
+    }
+
+    fn is_in_time_range(&self, record: &Record, stopwatch: &Stopwatch) -> bool {
+        self.args.from.is_none_or(|from| record.t_ns >= stopwatch.since_start(from))
+            && self.args.to.is_none_or(|to| record.t_ns <= stopwatch.since_start(to))
+    }
+
+    /// Whether both ends of a link have a column. True for events that are not about a link.
+    fn is_between_shown_nodes(&self, event: &Event) -> bool {
+        match event {
             Event::Cut { from, to } | Event::Heal { from, to } | Event::Lost { from, to, .. } => {
                 self.includes(*from) && self.includes(*to)
             }
             _ => true,
-        };
-        if !(selected && is_in_time_range && involved_nodes) || is_rule_declaration(record) {
-            return false;
         }
-        if !self.is_in_term(record) || !self.is_about_operation(&record.event) {
-            return false;
-        }
-        if *all || !self.is_heartbeat(record) {
-            return true;
-        }
-        self.hidden += 1;
-        false
     }
 
     fn is_in_term(&self, record: &Record) -> bool {
@@ -108,7 +131,7 @@ impl Filter<'_> {
         if !self.args.selects_operations() {
             return true;
         }
-        // A pipe has not been read in advance.
+        // Learn from the event now, because a pipe has not been read in advance.
         self.subjects.observe(event);
         self.subjects.ops(event).into_iter().any(|op| {
             let key = self.subjects.call(op).map(|call| call.key());
@@ -121,7 +144,7 @@ impl Filter<'_> {
         self.args.node.is_empty() || self.nodes.contains(&server.into())
     }
 
-    /// Whether a record is part of a heartbeat, judging by this record alone.
+    /// Whether a record is part of a heartbeat, judging by it and by earlier acknowledgements.
     fn is_heartbeat(&mut self, record: &Record) -> bool {
         match &record.event {
             // A rejection is news, even if it answers a heartbeat.
@@ -140,7 +163,8 @@ impl Filter<'_> {
             }
             Event::AppendConfirm { to, term, match_index } => {
                 let confirmation = (*to, *term, *match_index);
-                self.confirmed.insert(record.at.node, confirmation) == Some(confirmation)
+                let previous = self.confirmed.insert(record.at.node, confirmation);
+                previous == Some(confirmation)
             }
             _ => false,
         }
@@ -155,20 +179,11 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
             return Ok(status);
         }
     };
-    let servers = header.servers.iter().map(|server| Node::from(*server)).collect();
-    let nodes: Vec<Node> = if args.node.is_empty() { servers } else { args.node.clone() };
     let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
-    let mut filter = Filter {
-        args,
-        nodes: nodes.iter().copied().collect(),
-        confirmed: BTreeMap::new(),
-        hidden: 0,
-        subjects: Subjects::default(),
-    };
-    let table = Table::new(nodes, &options);
-    let table = if args.node.is_empty() { table.with_clients_across() } else { table };
-    let table = if header.kit == TRACING_KIT { table.with_line_numbers() } else { table };
+    let table = layout(args, &header, &options);
+    let mut filter = Filter::new(args);
 
+    // The first pass finds the outages, and the operation in each log entry.
     let mut outages = Outages::default();
     read_ahead(&args.files, |record| {
         outages.observe(&record);
@@ -178,6 +193,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     });
     let outages = outages.finish();
 
+    // The second pass prints the rows.
     let mut logs = Overwrites::default();
     let mut is_empty = true;
     let mut text = String::new();
@@ -209,6 +225,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
     }
     out.text(&text)?;
+
     for note in &files.notes {
         print_error(note);
     }
@@ -222,4 +239,15 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         ))?;
     }
     Ok(status)
+}
+
+/// Returns a table with a column for each selected node, or by default for each server.
+fn layout<'a>(args: &Args, header: &Header, options: &'a ColumnOptions) -> Table<'a> {
+    let table = if args.node.is_empty() {
+        let servers = header.servers.iter().map(|server| Node::from(*server)).collect();
+        Table::new(servers, options).with_clients_across()
+    } else {
+        Table::new(args.node.clone(), options)
+    };
+    if header.kit == TRACING_KIT { table.with_line_numbers() } else { table }
 }

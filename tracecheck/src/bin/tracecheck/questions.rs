@@ -91,11 +91,15 @@ impl Run {
                 let mut records = Vec::new();
                 let cut = trace.for_each_with_outages(|it| records.push(stopwatch.convert(it)))?;
                 records.retain(|record| !is_rule_declaration(record));
-                for record in records.iter_mut().filter(|_| header.kit == TRACING_KIT) {
-                    record.t_ns /= NS_PER_LINE;
+                // An inquiry expects line numbers for a DistributedClocks log, which has no times.
+                if header.kit == TRACING_KIT {
+                    for record in &mut records {
+                        record.t_ns /= NS_PER_LINE;
+                    }
                 }
                 (header, records, cut)
             }
+            // The file is not a trace, but it may be another tool's history.
             Err(error) => {
                 let loaded = trace.history().unwrap_or(Err(error))?;
                 let (header, records) = history::records(trace.name(), &loaded.history);
@@ -118,6 +122,7 @@ impl Run {
         Inquiry::new(&self.header, &self.records)
     }
 
+    /// Compares two runs. They are named by their file names, or by their paths if those are equal.
     pub(crate) fn compare(&self, earlier: &Run, length: u32) -> Comparison {
         let paths = [earlier.name.as_str(), self.name.as_str()];
         let files = paths.map(|path| path.rsplit(std::path::is_separator).next().unwrap_or(path));
@@ -146,10 +151,10 @@ fn answer(
 
 fn print(answers: &[Answer], out: &mut Output) -> anyhow::Result<()> {
     let texts: Vec<String> = answers.iter().map(|answer| answer.render(out.width)).collect();
-    match texts.is_empty() {
-        true => out.line("The trace has no elections, faults or key/value operations."),
-        false => out.text(&texts.join("\n")),
+    if texts.is_empty() {
+        return out.line("The trace has no elections, faults or key/value operations.");
     }
+    out.text(&texts.join("\n"))
 }
 
 pub(crate) fn summary(args: &SummaryArgs, out: &mut Output) -> anyhow::Result<Status> {

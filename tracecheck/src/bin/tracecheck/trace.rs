@@ -11,7 +11,7 @@ use tracecheck::cli::checker::Checker;
 use tracecheck::linear::formats::{Format, LoadError, Loaded, load};
 use tracecheck::outages::{Outage, Outages};
 use tracecheck::read::Reader;
-use tracecheck::schema::{Header, Record};
+use tracecheck::schema::{Action, Header, Record};
 use tracecheck::sequence::Sequencer;
 
 /// A single file, or the per-process files of one run.
@@ -52,23 +52,30 @@ impl<'a> Trace<'a> {
         input::name(self.path)
     }
 
-    /// Opens all files as one run, if there are several.
+    /// Opens all files as one run. Returns `None` if there is only one file.
     fn merged(&self) -> Option<Result<(Header, Files), InputError>> {
-        let paths =
-            || std::iter::once(self.path.to_owned()).chain(self.other_paths.iter().cloned());
-        (!self.other_paths.is_empty()).then(|| Files::merged(&paths().collect::<Vec<_>>()))
+        if self.other_paths.is_empty() {
+            return None;
+        }
+        let mut paths = vec![self.path.to_owned()];
+        paths.extend_from_slice(self.other_paths);
+        Some(Files::merged(&paths))
     }
 
     /// Creates the judge for these files.
     pub(crate) fn judge(&self, header: &Header) -> Checker {
-        // Reading the records reports any error.
-        let declared = match self.merged() {
-            Some(merged) => merged.ok().and_then(|(_, files)| files.declared_events()),
-            None => {
-                self.open().ok().and_then(|(_, reader)| Some(reader.declared_events()?.to_vec()))
-            }
-        };
-        Checker::new(header, declared.as_deref(), self.path, !self.other_paths.is_empty())
+        let is_merged = !self.other_paths.is_empty();
+        Checker::new(header, self.declared_events().as_deref(), self.path, is_merged)
+    }
+
+    /// Returns the events that the headers list. Ignores errors, which reading the records reports.
+    fn declared_events(&self) -> Option<Vec<Action>> {
+        if let Some(merged) = self.merged() {
+            let (_, files) = merged.ok()?;
+            return files.declared_events();
+        }
+        let (_, reader) = self.open().ok()?;
+        reader.declared_events().map(<[Action]>::to_vec)
     }
 
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {
@@ -142,7 +149,10 @@ impl<'a> Trace<'a> {
         let outages = outages.finish();
         self.for_each_in_causal_order(|record| {
             let outage = outages.get(&record.at).map(Outage::record);
-            std::iter::once(record).chain(outage).for_each(&mut on_record);
+            on_record(record);
+            if let Some(outage) = outage {
+                on_record(outage);
+            }
         })
     }
 

@@ -16,6 +16,7 @@ use tracecheck::answers::Comparison;
 use tracecheck::cli::checker::Checked;
 use tracecheck::linear::formats::Loaded;
 use tracecheck::otlp::Spans;
+use tracecheck::read::NS_PER_LINE;
 use tracecheck::shiviz::{PARSER, Shiviz};
 use tracecheck::view::{Options, Page, View, history};
 use tracecheck::{Overall, Verdicts, Violation};
@@ -32,8 +33,8 @@ pub(crate) struct Args {
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of another tool's file. Useful when a run has too many
-    /// events for one page.
+    /// Start at this time in seconds, or at this line of another tool's file. Useful when a run has
+    /// too many events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Maximum number of events on the page; values far above the default slow down the browser.
@@ -66,6 +67,14 @@ enum ExportFormat {
     Otlp,
 }
 
+/// A page, and what the command reports about it.
+struct BuiltPage {
+    page: Page,
+    verdicts: Verdicts,
+    /// Why the input could not be read to its end.
+    truncation: Option<String>,
+}
+
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let inputs: Vec<String> = args.files.iter().chain(&args.compare).cloned().collect();
     if args.compare.is_some() && inputs.iter().any(|path| path == "-") {
@@ -73,7 +82,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     }
     let target = output_path(&inputs, args.output.as_deref(), "html")?;
 
-    let (page, verdicts, truncation) = match build_page(args) {
+    let BuiltPage { page, verdicts, truncation } = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
             print_error(&problem);
@@ -113,7 +122,7 @@ fn describe_verdicts(verdicts: &Verdicts) -> String {
 }
 
 /// Judges the trace, then reads it again for the page.
-fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputError> {
+fn build_page(args: &Args) -> Result<BuiltPage, InputError> {
     let trace = Trace::new(&args.files)?;
     let options = Options { limit: args.limit as usize, from: args.from, lines: false };
     let comparison = match &args.compare {
@@ -123,6 +132,8 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
         }
         None => None,
     };
+
+    // A file without a header may be another tool's history.
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
@@ -137,7 +148,8 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
         print_error(note);
     }
     let Checked { verdicts, violations: found, .. } = judge.finish(truncation.is_some(), &[]);
-    // The first violation may have caused the others.
+    // List the violations in the order in which they were found, because the first may have caused
+    // the others. Then add the failed rules that are still missing.
     let mut violations: Vec<Violation> = found.into_iter().map(|found| found.violation).collect();
     for violation in verdicts.failed() {
         if !violations.iter().any(|known| known.rule.id == violation.rule.id) {
@@ -147,7 +159,8 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
 
     let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
     trace.for_each_with_outages(|record| view.push(record))?;
-    Ok((view.page(&name_of_run(&args.files), truncation.as_deref()), verdicts, truncation))
+    let page = view.page(&name_of_run(&args.files), truncation.as_deref());
+    Ok(BuiltPage { page, verdicts, truncation })
 }
 
 /// Creates the page for a history in a third-party format.
@@ -156,23 +169,23 @@ fn build_history_page(
     loaded: &Loaded,
     options: Options,
     comparison: Option<Comparison>,
-) -> (Page, Verdicts, Option<String>) {
+) -> BuiltPage {
     let (header, records) = history::records(name, &loaded.history);
     let verdicts = history::judge(&header, &records, loaded.cut.is_none());
     let violations = verdicts.failed().cloned().collect();
-    // For a history, the start is a line number instead of a time.
-    let from = options.from.map(|from| from / 1_000_000_000);
+    // For a history, `--from` is a line number, but it was parsed as seconds.
+    let from = options.from.map(|from| from / NS_PER_LINE);
     let options = Options { lines: true, from, ..options };
     let mut view = View::new(&header, verdicts.clone(), violations, options).comparing(comparison);
     for record in records {
         view.push(record);
     }
-    (view.page(name, loaded.cut.as_deref()), verdicts, loaded.cut.clone())
+    let page = view.page(name, loaded.cut.as_deref());
+    BuiltPage { page, verdicts, truncation: loaded.cut.clone() }
 }
 
 fn omitted_events_note(page: &Page) -> Option<String> {
-    let (before, after) = page.left_out;
-    let parts = match (before, after) {
+    let parts = match page.left_out {
         (0, 0) => return None,
         (before, 0) => format!("{before} earlier"),
         (0, after) => format!("{after} later"),
@@ -254,21 +267,22 @@ fn export_spans(
     Ok(report_truncation(trace, read_result))
 }
 
-/// Prints a message if the trace is incomplete.
-fn report_truncation(
-    trace: &Trace<'_>,
-    read_result: Result<Option<String>, (String, Status)>,
-) -> Status {
+/// Prints a message if the trace is incomplete, and returns the exit status.
+fn report_truncation(trace: &Trace<'_>, read_result: Result<Option<String>, InputError>) -> Status {
     for note in trace.notes.borrow().iter() {
         print_error(note);
     }
-    let cut = match read_result {
-        Ok(cut) => cut.map(|cut| (format!("{}: {cut}", trace.name()), Status::Unknown)),
-        Err(input_error) => Some(input_error),
-    };
-    let Some((problem, status)) = cut else { return Status::Pass };
-    print_error(&problem);
-    status
+    match read_result {
+        Ok(None) => Status::Pass,
+        Ok(Some(cut)) => {
+            print_error(&format!("{}: {cut}", trace.name()));
+            Status::Unknown
+        }
+        Err((problem, status)) => {
+            print_error(&problem);
+            status
+        }
+    }
 }
 
 fn write_error_message(target: &Path) -> String {
@@ -289,8 +303,8 @@ fn output_path(
     extension: &str,
 ) -> anyhow::Result<PathBuf> {
     let file = files.first().map_or("-", String::as_str);
-    let default_path =
-        if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(extension);
+    let base = Path::new(if file == "-" { "trace" } else { file });
+    let default_path = base.with_extension(extension);
     let target = output.map_or(default_path, Path::to_owned);
     if let Some(file) =
         files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target))

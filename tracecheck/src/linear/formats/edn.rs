@@ -53,13 +53,6 @@ impl Edn {
 /// Formats the value as EDN.
 impl fmt::Display for Edn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let write_list = |f: &mut fmt::Formatter<'_>, opening: &str, values: &[Edn], end: char| {
-            f.write_str(opening)?;
-            for (index, value) in values.iter().enumerate() {
-                write!(f, "{}{value}", if index > 0 { " " } else { "" })?;
-            }
-            f.write_char(end)
-        };
         match self {
             Edn::Nil => f.write_str("nil"),
             Edn::Keyword(word) => write!(f, ":{word}"),
@@ -77,6 +70,14 @@ impl fmt::Display for Edn {
             Edn::Tagged(tag, value) => write!(f, "#{tag} {value}"),
         }
     }
+}
+
+fn write_list(f: &mut fmt::Formatter<'_>, opening: &str, values: &[Edn], end: char) -> fmt::Result {
+    f.write_str(opening)?;
+    for (index, value) in values.iter().enumerate() {
+        write!(f, "{}{value}", if index > 0 { " " } else { "" })?;
+    }
+    f.write_char(end)
 }
 
 /// An EDN syntax error, worded to follow a prefix such as `line 7 `.
@@ -119,7 +120,9 @@ impl<'a> Parser<'a> {
     /// Consumes `expected` if it comes next.
     pub(super) fn eat(&mut self, expected: &str) -> bool {
         let is_next = self.rest().starts_with(expected);
-        self.offset += if is_next { expected.len() } else { 0 };
+        if is_next {
+            self.offset += expected.len();
+        }
         is_next
     }
 
@@ -152,6 +155,7 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
+    /// Parses the value at the current offset, without checking the depth.
     fn unchecked_value(&mut self) -> Result<Edn, EdnError> {
         let first = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
         match first {
@@ -215,6 +219,7 @@ impl<'a> Parser<'a> {
         word
     }
 
+    /// Parses a map. Keywords without a namespace get this one, unless it is empty.
     fn map(&mut self, namespace: &str) -> Result<Edn, EdnError> {
         if !self.rest().starts_with('{') {
             return if self.rest().is_empty() {
@@ -223,6 +228,7 @@ impl<'a> Parser<'a> {
                 syntax_error("has a namespace that is not followed by a map")
             };
         }
+
         let mut values = self.values_until('}')?.into_iter();
         let mut pairs = Vec::with_capacity(values.len() / 2);
         while let Some(key) = values.next() {
@@ -255,10 +261,12 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Parses a string, starting at its opening quote.
     fn string(&mut self) -> Result<String, EdnError> {
         self.offset += 1;
         let mut text = String::new();
         loop {
+            // Copy the text up to the closing quote or the next escape.
             let rest = self.rest();
             let end = rest.find(['"', '\\']).ok_or(EdnError::UnexpectedEnd)?;
             text.push_str(&rest[..end]);
@@ -266,6 +274,7 @@ impl<'a> Parser<'a> {
             if rest[end..].starts_with('"') {
                 return Ok(text);
             }
+
             let escaped = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
             self.offset += escaped.len_utf8();
             match escaped {

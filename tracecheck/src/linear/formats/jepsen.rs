@@ -4,7 +4,7 @@
 //! In a log, the line has a prefix: `INFO  jepsen.util - `, or in recent versions
 //! `2024-08-10 07:24:27,635{GMT}  INFO [jepsen worker 3] jepsen.util: `.
 
-use super::edn::{EdnError, Parser};
+use super::edn::{Edn, EdnError, Parser};
 use super::event::{Event, Type, is_nemesis};
 use super::{EventSink, LoadError};
 
@@ -42,6 +42,8 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
         if line.trim().is_empty() || in_log_message && !is_logged {
             continue;
         }
+
+        // A line without a newline is the last one. If it cannot be parsed, it was cut off.
         let is_last = !line.ends_with('\n');
         let Some((before, kind, after)) = split(line) else {
             if is_last {
@@ -55,9 +57,11 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
             in_log_message = true;
             continue;
         };
+
         in_log_message = false;
         match parse_event(number, before, kind, after) {
-            Ok(event) => event.map_or(Ok(()), |event| on_event(number, event))?,
+            Ok(Some(event)) => on_event(number, event)?,
+            Ok(None) => {}
             Err(_) if is_last => return Ok(Some(number)),
             Err(error) => return Err(error),
         }
@@ -65,12 +69,14 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
     Ok(None)
 }
 
+/// Parses the parts of a line before and after its type. Returns `None` for the nemesis.
 fn parse_event(
     line: u64,
     before: &str,
     kind: Type,
     after: &str,
 ) -> Result<Option<Event>, LoadError> {
+    // The process is the last word before the type, and the function the first word after it.
     let process = before.rsplit(char::is_whitespace).next().unwrap_or_default();
     if is_nemesis(process) {
         return Ok(None);
@@ -83,35 +89,34 @@ fn parse_event(
     let name = function
         .strip_prefix(':')
         .ok_or_else(|| LoadError::new(line, "ends before the operation name"))?;
-    let mut parser = Parser::new(after, function.len());
-    // A failure can be followed by a free-form error message.
+
+    // Ignore what follows a failure, because it can be a free-form error message.
     let value = match kind {
         Type::Fail | Type::Info => None,
-        Type::Invoke | Type::Ok if parser.rest().is_empty() => None,
-        Type::Invoke | Type::Ok => {
-            let value = parser.value().and_then(|value| parser.skip().map(|()| value));
-            let rest = after[function.len()..].trim();
-            match value {
-                Ok(_) if !parser.rest().is_empty() => {
-                    return Err(LoadError::new(
-                        line,
-                        format!(
-                            "has `{rest}`, which is more than one value; put strings in quotes"
-                        ),
-                    ));
-                }
-                Ok(value) => Some(value),
-                Err(EdnError::UnexpectedEnd) => {
-                    return Err(LoadError::new(
-                        line,
-                        format!("has `{rest}` with an unclosed bracket or quote"),
-                    ));
-                }
-                Err(EdnError::Wrong(problem)) => return Err(LoadError::new(line, problem)),
-            }
-        }
+        Type::Invoke | Type::Ok => parse_value(&after[function.len()..])
+            .map_err(|problem| LoadError::new(line, problem))?,
     };
     let process = process.trim_start_matches(':').to_owned();
     let function = name.to_ascii_lowercase();
     Ok(Some(Event { process, kind, function, key: None, value, time: None }))
+}
+
+/// Parses the rest of a line, which must be empty or one value. The error is worded to follow a
+/// prefix such as `line 7 `.
+fn parse_value(text: &str) -> Result<Option<Edn>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let mut parser = Parser::new(text, 0);
+    let value = parser.value().and_then(|value| parser.skip().map(|()| value));
+
+    let text = text.trim();
+    match value {
+        Ok(value) if parser.rest().is_empty() => Ok(Some(value)),
+        Ok(_) => Err(format!("has `{text}`, which is more than one value; put strings in quotes")),
+        Err(EdnError::UnexpectedEnd) => {
+            Err(format!("has `{text}` with an unclosed bracket or quote"))
+        }
+        Err(EdnError::Wrong(problem)) => Err(problem),
+    }
 }

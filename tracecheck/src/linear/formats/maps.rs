@@ -11,30 +11,32 @@ type ParseFn = fn(&str, usize) -> Result<(Edn, usize), EdnError>;
 
 /// Reads Jepsen's `history.edn` and Knossos' vectors.
 pub(super) fn read_edn(text: &str, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
-    let read: ParseFn = |text, offset| {
-        let mut parser = Parser::new(text, offset);
-        parser.value().map(|value| (value, parser.offset))
-    };
-    read_events(text, read, on_event)
+    read_events(text, parse_edn, on_event)
 }
 
 /// Reads the same maps as JSON objects.
 pub(super) fn read_json(text: &str, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
-    let read: ParseFn = |text, offset| {
-        let mut values = serde_json::Deserializer::from_str(&text[offset..]).into_iter::<Value>();
-        match values.next() {
-            Some(Ok(value)) => Ok((json_to_edn(value), offset + values.byte_offset())),
-            Some(Err(error)) if !error.is_eof() => {
-                // Strip the position from the error, because it is relative to the start of the
-                // object.
-                let error = error.to_string();
-                let error = error.split(" at line ").next().unwrap_or_default();
-                Err(EdnError::Wrong(format!("is not JSON: {error}")))
-            }
-            _ => Err(EdnError::UnexpectedEnd),
+    read_events(text, parse_json, on_event)
+}
+
+fn parse_edn(text: &str, offset: usize) -> Result<(Edn, usize), EdnError> {
+    let mut parser = Parser::new(text, offset);
+    let value = parser.value()?;
+    Ok((value, parser.offset))
+}
+
+fn parse_json(text: &str, offset: usize) -> Result<(Edn, usize), EdnError> {
+    let mut values = serde_json::Deserializer::from_str(&text[offset..]).into_iter::<Value>();
+    match values.next() {
+        Some(Ok(value)) => Ok((json_to_edn(value), offset + values.byte_offset())),
+        Some(Err(error)) if !error.is_eof() => {
+            // Strip the position from the error, because it is relative to the start of the object.
+            let error = error.to_string();
+            let error = error.split(" at line ").next().unwrap_or_default();
+            Err(EdnError::Wrong(format!("is not JSON: {error}")))
         }
-    };
-    read_events(text, read, on_event)
+        _ => Err(EdnError::UnexpectedEnd),
+    }
 }
 
 fn json_to_edn(value: Value) -> Edn {
@@ -56,7 +58,7 @@ fn json_to_edn(value: Value) -> Edn {
 /// that line is truncated.
 fn read_events(
     text: &str,
-    read: ParseFn,
+    parse: ParseFn,
     on_event: EventSink<'_>,
 ) -> Result<Option<u64>, LoadError> {
     let mut parser = Parser::new(text, 0);
@@ -64,35 +66,43 @@ fn read_events(
     let mut counted_offset = 0;
     let mut closing_bracket = None;
     loop {
+        // Skip to the next value, and count the lines up to it.
         let skipped = parser.skip();
-        line += text[counted_offset..parser.offset].bytes().filter(|byte| *byte == b'\n').count()
-            as u64;
+        line += text[counted_offset..parser.offset].matches('\n').count() as u64;
         counted_offset = parser.offset;
         skipped.map_err(|error| LoadError::from_edn_error(line, &error))?;
         if parser.rest().is_empty() {
-            // The vector's closing bracket is missing.
-            return Ok(closing_bracket.map(|_| line));
+            // The text is truncated if it ends inside a vector.
+            return Ok(if closing_bracket.is_some() { Some(line) } else { None });
         }
-        match closing_bracket {
-            None if parser.eat("[") => closing_bracket = Some("]"),
-            None if parser.eat("(") => closing_bracket = Some(")"),
-            Some(close) if parser.eat(close) => closing_bracket = None,
-            _ => match read(text, parser.offset) {
-                Ok((value, end)) => {
-                    if let Some(event) = Event::from_map(line, &value.untagged())? {
-                        on_event(line, event)?;
-                    }
-                    parser.offset = end;
-                }
-                // The last map may be truncated, but if more maps follow, the problem is a missing
-                // bracket.
-                Err(EdnError::UnexpectedEnd)
-                    if !["\n{", "\n #", "\n#"].iter().any(|next| parser.rest().contains(next)) =>
-                {
-                    return Ok(Some(line));
-                }
-                Err(error) => return Err(LoadError::from_edn_error(line, &error)),
-            },
+
+        // Consume the brackets of a vector or a list around the maps.
+        let next = parser.rest().chars().next();
+        if closing_bracket.is_none() && matches!(next, Some('[' | '(')) {
+            closing_bracket = Some(if next == Some('[') { ']' } else { ')' });
+            parser.offset += 1;
+            continue;
         }
+        if next == closing_bracket {
+            closing_bracket = None;
+            parser.offset += 1;
+            continue;
+        }
+
+        let (value, end) = match parse(text, parser.offset) {
+            Ok(parsed) => parsed,
+            // The last map may be truncated, but if more follow, the problem is a missing bracket.
+            Err(EdnError::UnexpectedEnd) if !has_more_maps(parser.rest()) => return Ok(Some(line)),
+            Err(error) => return Err(LoadError::from_edn_error(line, &error)),
+        };
+        if let Some(event) = Event::from_map(line, &value.untagged())? {
+            on_event(line, event)?;
+        }
+        parser.offset = end;
     }
+}
+
+/// Whether a later line of this text starts a map or a tagged record.
+fn has_more_maps(text: &str) -> bool {
+    ["\n{", "\n #", "\n#"].iter().any(|start| text.contains(start))
 }

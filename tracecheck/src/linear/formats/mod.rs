@@ -19,7 +19,6 @@ use crate::read::{MAX_LINE_BYTES, ReadError, Reader};
 use crate::text::{NOT_TEXT, Text};
 use edn::{EdnError, Parser};
 use event::Event;
-use processes::Processes;
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 use tracecheck_judge::wording::escape_control;
@@ -57,28 +56,38 @@ impl Format {
         let trimmed = text.trim_start();
         let map = trimmed.trim_start_matches(|c: char| c.is_whitespace() || c == '[');
         if map.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"')) {
-            // JSON: the field names of the first object identify the format.
-            let mut values =
-                serde_json::Deserializer::from_str(map).into_iter::<serde_json::Value>();
-            let first = values.next().and_then(Result::ok);
-            let line = map.lines().next().unwrap_or_default();
-            let has_field = |name: &str| match &first {
-                Some(fields) => fields.get(name).is_some(),
-                None => line.contains(&format!("\"{name}\"")),
-            };
-            return if has_field("schema") {
-                Some(Format::Raftlab)
-            } else if has_field("VectorClock") || has_field("TracerIdentity") {
-                Some(Format::Tracing)
-            } else {
-                (has_field("process") || has_field("type")).then_some(Format::Json)
-            };
+            return Format::guess_json(map);
         }
+
         let line = trimmed.lines().next().unwrap_or_default();
         if trimmed.starts_with(['{', '[', '(', ';', '#', '^']) {
             Some(Format::Edn)
+        } else if jepsen::is_log_line(line) || jepsen::split(line).is_some() {
+            Some(Format::Jepsen)
         } else {
-            (jepsen::is_log_line(line) || jepsen::split(line).is_some()).then_some(Format::Jepsen)
+            None
+        }
+    }
+
+    /// Guesses the format from the field names of the first JSON object. If that cannot be parsed,
+    /// searches its first line for them.
+    fn guess_json(text: &str) -> Option<Format> {
+        let mut values = serde_json::Deserializer::from_str(text).into_iter::<serde_json::Value>();
+        let object = values.next().and_then(Result::ok);
+        let line = text.lines().next().unwrap_or_default();
+        let has_field = |name: &str| match &object {
+            Some(fields) => fields.get(name).is_some(),
+            None => line.contains(&format!("\"{name}\"")),
+        };
+
+        if has_field("schema") {
+            Some(Format::Raftlab)
+        } else if has_field("VectorClock") || has_field("TracerIdentity") {
+            Some(Format::Tracing)
+        } else if has_field("process") || has_field("type") {
+            Some(Format::Json)
+        } else {
+            None
         }
     }
 }
@@ -102,6 +111,26 @@ pub struct Loaded {
     pub open_line: Option<u64>,
     /// Whether the lines were out of time order and had to be sorted.
     pub is_sorted: bool,
+}
+
+impl Loaded {
+    /// Wraps a complete history whose lines are in real-time order.
+    fn new(history: History, format: Format) -> Loaded {
+        Loaded {
+            history,
+            format,
+            cut: None,
+            causality: None,
+            names: BTreeMap::new(),
+            open_line: None,
+            is_sorted: false,
+        }
+    }
+}
+
+/// Returns the value of [`Loaded::cut`] for a file that ends in the middle of this line.
+fn describe_cut(line: u64) -> String {
+    format!("line {line} is truncated, so the history may be incomplete")
 }
 
 /// An error from loading a history.
@@ -168,13 +197,16 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
     if let Some(reason) = input.fill_buf().ok().and_then(other_formats::archive) {
         return Err(ReadError::unsupported(reason).into());
     }
+
+    // Stream a raftlab trace, because it may be larger than memory.
     let mut input = Text::new(input);
     let (skipped, first) = first_line(&mut input)?;
     let guess_format = || Format::guess(&String::from_utf8_lossy(&first));
     if format.or_else(guess_format) == Some(Format::Raftlab) {
-        // Raftlab traces may be larger than memory.
         return load_raftlab(first.chain(input), skipped);
     }
+
+    // Read any other file at once. Put the blank lines back, so that the line numbers are right.
     let mut bytes = vec![b'\n'; usize::try_from(skipped).unwrap_or(0)];
     bytes.extend(first);
     input
@@ -184,38 +216,32 @@ pub fn load(mut input: impl BufRead, format: Option<Format>) -> Result<Loaded, L
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         LoadError::new(1 + valid.iter().filter(|byte| **byte == b'\n').count() as u64, NOT_TEXT)
     })?;
+
     // A history may have any fields, so it is only taken for another file if it cannot be read.
-    load_text(&text, format, skipped).map_err(|error| {
-        other_formats::output(&text).map_or(error, |reason| ReadError::unsupported(reason).into())
+    load_text(&text, format, skipped).map_err(|error| match other_formats::output(&text) {
+        Some(reason) => ReadError::unsupported(reason).into(),
+        None => error,
     })
 }
 
 /// Reads a history in a third-party format. `skipped` is the number of blank lines at the start.
 fn load_text(text: &str, format: Option<Format>, skipped: u64) -> Result<Loaded, LoadError> {
     let format = format.or_else(|| Format::guess(text)).ok_or(LoadError::NoFormat(skipped + 1))?;
-    let mut causality = None;
-    let mut names = BTreeMap::new();
-    let mut is_sorted = false;
-    let (history, cut) = if format == Format::Tracing {
-        let (history, order, cut) = tracing::read(text)?;
-        causality = Some(order);
-        (history, cut)
-    } else {
-        let (processes, cut, sorted) = Processes::read(|on_event| match format {
-            Format::Json => maps::read_json(text, on_event),
-            Format::Jepsen => jepsen::read_events(text, on_event),
-            _ => maps::read_edn(text, on_event),
-        })?;
-        (names, is_sorted) = (processes.names, sorted);
-        (processes.history, cut)
+    let mut loaded = match format {
+        Format::Tracing => tracing::read(text)?,
+        Format::Json => processes::read(format, |on_event| maps::read_json(text, on_event))?,
+        Format::Jepsen => processes::read(format, |on_event| jepsen::read_events(text, on_event))?,
+        _ => processes::read(format, |on_event| maps::read_edn(text, on_event))?,
     };
-    if history.is_empty() && cut.is_none() {
+    if loaded.history.is_empty() && loaded.cut.is_none() {
         return Err(LoadError::NoOperations(format.name()));
     }
-    let cut = cut.map(|line| format!("line {line} is truncated, so the history may be incomplete"));
-    let is_open = format == Format::Jepsen && text.ends_with(char::is_alphanumeric);
-    let open_line = is_open.then(|| text.lines().count() as u64);
-    Ok(Loaded { history, format, cut, causality, names, open_line, is_sorted })
+
+    // A Jepsen log has no closing bracket to show that its last value is complete.
+    if format == Format::Jepsen && text.ends_with(char::is_alphanumeric) {
+        loaded.open_line = Some(text.lines().count() as u64);
+    }
+    Ok(loaded)
 }
 
 /// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and
@@ -246,6 +272,7 @@ fn first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
     }
 }
 
+/// Reads the operations in a raftlab trace. `skipped` is the number of blank lines before it.
 fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> {
     let (_, mut reader) = Reader::open(input)?;
     let mut history = History::new();
@@ -267,13 +294,12 @@ fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> 
             Err(error) => return Err(error.into()),
         }
     }
+
     if cut.is_none() && !has_ended {
         cut = Some("the trace has no RunEnd, so the run may have continued".to_owned());
     }
     if history.is_empty() && cut.is_none() {
         return Err(LoadError::NoOperations(Format::Raftlab.name()));
     }
-    let format = Format::Raftlab;
-    let names = BTreeMap::new();
-    Ok(Loaded { history, format, cut, causality: None, names, open_line: None, is_sorted: false })
+    Ok(Loaded { cut, ..Loaded::new(history, Format::Raftlab) })
 }

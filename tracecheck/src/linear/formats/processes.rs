@@ -3,7 +3,7 @@
 
 use super::edn::Edn;
 use super::event::{Event, Type};
-use super::{EventSink, LoadError};
+use super::{EventSink, Format, LoadError, Loaded, describe_cut};
 use crate::linear::History;
 use std::collections::BTreeMap;
 use tracecheck_schema::{KvCall, KvOutcome};
@@ -11,9 +11,23 @@ use tracecheck_schema::{KvCall, KvOutcome};
 /// The key name used when the history has only one key.
 const REGISTER: &str = "register";
 
+/// An event's time, and its line.
+#[derive(Clone, Copy)]
+struct TimedLine {
+    time: i128,
+    line: u64,
+}
+
+/// A line whose time is lower than that of an earlier line.
+#[derive(Clone, Copy)]
+struct Inversion {
+    line: u64,
+    earlier_line: u64,
+}
+
 /// Properties of the history that depend on all events.
 #[derive(Default)]
-pub(super) struct HistoryProperties {
+struct HistoryProperties {
     /// The highest process number. Named processes get higher numbers.
     max_process: Option<u64>,
     /// The number of invoked operations. `pairs` counts those whose value has the form
@@ -25,57 +39,55 @@ pub(super) struct HistoryProperties {
     has_keys: bool,
     /// The line of the first invocation whose value is not a pair.
     first_unpaired: Option<u64>,
-    /// The latest time so far, and its line.
-    latest: Option<(i128, u64)>,
-    /// The first line whose time goes backwards, and the earlier line that it conflicts with.
-    first_out_of_order: Option<(u64, u64)>,
+    /// The highest time so far.
+    latest: Option<TimedLine>,
+    first_inversion: Option<Inversion>,
     /// The first line without a time.
     first_untimed: Option<u64>,
 }
 
 impl HistoryProperties {
-    pub(super) fn add(&mut self, line: u64, event: &Event) {
+    fn add(&mut self, line: u64, event: &Event) {
         self.max_process = self.max_process.max(event.process.parse().ok());
-        match (event.time, self.latest) {
-            (None, _) => {
-                self.first_untimed.get_or_insert(line);
-            }
-            (Some(time), Some((latest, earlier))) if time < latest => {
-                self.first_out_of_order.get_or_insert((line, earlier));
-            }
-            (Some(time), _) => self.latest = Some((time, line)),
-        }
+        self.add_time(line, event.time);
         if event.kind != Type::Invoke {
             return;
         }
+
         self.invoked += 1;
-        let is_pair = |value: &Edn| matches!(value, Edn::List(pair) if pair.len() == 2);
-        let is_swap = event.function == "cas";
-        let has_key = event.key.is_none()
-            && match &event.value {
-                Some(Edn::List(pair)) if pair.len() == 2 => !is_swap || is_pair(&pair[1]),
-                _ => false,
-            };
-        self.pairs += u64::from(has_key);
-        self.has_keys |= has_key && (is_swap || is_read(&event.function));
-        if !has_key {
+        if has_key_value_pair(event) {
+            self.pairs += 1;
+            self.has_keys |= event.function == "cas" || is_read(&event.function);
+        } else {
             self.first_unpaired.get_or_insert(line);
+        }
+    }
+
+    fn add_time(&mut self, line: u64, time: Option<i128>) {
+        let Some(time) = time else {
+            self.first_untimed.get_or_insert(line);
+            return;
+        };
+        match self.latest {
+            Some(latest) if time < latest.time => {
+                self.first_inversion.get_or_insert(Inversion { line, earlier_line: latest.line });
+            }
+            _ => self.latest = Some(TimedLine { time, line }),
         }
     }
 
     /// Whether the times contradict the order of the lines, so that the events must be sorted by
     /// time.
-    pub(super) fn needs_sorting(&self) -> Result<bool, LoadError> {
-        match (self.first_out_of_order, self.first_untimed) {
-            (Some((line, earlier)), Some(untimed_line)) => {
-                let problem = format!(
-                    "has an earlier :time than line {earlier}, but line {untimed_line} has no \
-                     :time; add a :time to every line, or remove them all and sort the lines"
-                );
-                Err(LoadError::new(line, problem))
-            }
-            (out_of_order, _) => Ok(out_of_order.is_some()),
+    fn needs_sorting(&self) -> Result<bool, LoadError> {
+        let Some(Inversion { line, earlier_line }) = self.first_inversion else { return Ok(false) };
+        if let Some(untimed_line) = self.first_untimed {
+            let problem = format!(
+                "has an earlier :time than line {earlier_line}, but line {untimed_line} has no \
+                 :time; add a :time to every line, or remove them all and sort the lines"
+            );
+            return Err(LoadError::new(line, problem));
         }
+        Ok(true)
     }
 
     /// Whether every value is a `[key value]` pair, as written by `jepsen.independent`.
@@ -91,6 +103,14 @@ impl HistoryProperties {
     }
 }
 
+/// Whether an invocation's value can be `[key value]`. The value of a cas is a pair in any case, so
+/// it has a key only as `[key [from to]]`.
+fn has_key_value_pair(event: &Event) -> bool {
+    let (None, Some(Edn::List(items))) = (&event.key, &event.value) else { return false };
+    let [_, value] = &items[..] else { return false };
+    event.function != "cas" || matches!(value, Edn::List(pair) if pair.len() == 2)
+}
+
 fn is_read(function: &str) -> bool {
     matches!(function, "get" | "read")
 }
@@ -102,72 +122,94 @@ struct PendingOperation {
     number: u64,
 }
 
+/// Builds a history from the events that `read_events` passes to its argument. That function
+/// returns the last line if it is truncated.
+pub(super) fn read(
+    format: Format,
+    read_events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
+) -> Result<Loaded, LoadError> {
+    // The first pass determines the properties that depend on the whole history.
+    let mut properties = HistoryProperties::default();
+    let cut_line = read_events(&mut |line, event| {
+        properties.add(line, &event);
+        Ok(())
+    })?;
+
+    // The second pass adds the events, in the order of their times if that differs from the file's.
+    let mut processes = Processes::new(&properties)?;
+    let is_sorted = properties.needs_sorting()?;
+    if is_sorted {
+        let mut events = Vec::new();
+        read_events(&mut |line, event| {
+            events.push((line, event));
+            Ok(())
+        })?;
+        processes.add_by_time(events)?;
+    } else {
+        read_events(&mut |line, event| processes.add(line, event))?;
+    }
+
+    let Processes { history, names, .. } = processes;
+    Ok(Loaded { names, is_sorted, cut: cut_line.map(describe_cut), ..Loaded::new(history, format) })
+}
+
 /// The history so far, and the pending operation of each process.
-pub(super) struct Processes {
-    pub(super) history: History,
+struct Processes {
+    history: History,
     /// The process names, keyed by their assigned numbers.
-    pub(super) names: BTreeMap<u64, String>,
+    names: BTreeMap<u64, String>,
     process_numbers: BTreeMap<String, u64>,
-    next: u64,
+    /// The number that the next named process gets.
+    next_process: u64,
+    /// See [`HistoryProperties::is_independent`].
     independent: bool,
     pending: BTreeMap<u64, PendingOperation>,
+    /// The number of operations so far.
     count: u64,
-    /// The time of the last event, if events are sorted by time.
-    now: Option<i128>,
 }
 
 impl Processes {
-    /// Reads the events in two passes. The first pass determines the properties that depend on the
-    /// whole history.
-    pub(super) fn read(
-        read_events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
-    ) -> Result<(Processes, Option<u64>, bool), LoadError> {
-        let mut properties = HistoryProperties::default();
-        let cut = read_events(&mut |line, event| {
-            properties.add(line, &event);
-            Ok(())
-        })?;
-        let mut processes = Processes {
+    fn new(properties: &HistoryProperties) -> Result<Processes, LoadError> {
+        Ok(Processes {
             history: History::new(),
             names: BTreeMap::new(),
             process_numbers: BTreeMap::new(),
-            next: properties.max_process.map_or(1, |highest| highest.saturating_add(1)),
+            next_process: properties.max_process.map_or(1, |highest| highest.saturating_add(1)),
             independent: properties.is_independent()?,
             pending: BTreeMap::new(),
             count: 0,
-            now: None,
-        };
-        let is_disordered = properties.needs_sorting()?;
-        if is_disordered {
-            let mut sorted = Vec::new();
-            read_events(&mut |line, event| {
-                sorted.push((line, event));
-                Ok(())
-            })?;
-            // The sort is stable, so a process's events stay in order when their times are equal.
-            sorted.sort_by_key(|(_, event)| event.time);
-            for (line, event) in sorted {
-                if processes.now.is_some() && processes.now == event.time {
-                    processes.history.mark_simultaneous();
-                }
-                processes.now = event.time;
-                processes.add(line, event)?;
-            }
-        } else {
-            read_events(&mut |line, event| processes.add(line, event))?;
-        }
-        Ok((processes, cut, is_disordered))
+        })
     }
 
+    /// Sorts events, each with its line, by time and adds them.
+    fn add_by_time(&mut self, mut events: Vec<(u64, Event)>) -> Result<(), LoadError> {
+        // The sort is stable, so a process's events stay in order when their times are equal.
+        events.sort_by_key(|(_, event)| event.time);
+        let mut previous_time = None;
+        for (line, event) in events {
+            if previous_time.is_some() && previous_time == event.time {
+                self.history.mark_simultaneous();
+            }
+            previous_time = event.time;
+            self.add(line, event)?;
+        }
+        Ok(())
+    }
+
+    /// Returns a process's number. One that has a name instead is assigned the next free number.
     fn process_number(&mut self, name: &str) -> u64 {
         if let Ok(number) = name.parse() {
             return number;
         }
-        *self.process_numbers.entry(name.to_owned()).or_insert_with(|| {
-            self.next += 1;
-            self.names.insert(self.next - 1, name.to_owned());
-            self.next - 1
-        })
+        if let Some(number) = self.process_numbers.get(name) {
+            return *number;
+        }
+
+        let number = self.next_process;
+        self.next_process += 1;
+        self.process_numbers.insert(name.to_owned(), number);
+        self.names.insert(number, name.to_owned());
+        number
     }
 
     fn add(&mut self, line: u64, mut event: Event) -> Result<(), LoadError> {

@@ -10,7 +10,7 @@
 //! sorted by clock. Vector clocks give only a partial order, so a violation counts only if the
 //! clocks confirm the order of the invocations and returns involved; see [`Causality`].
 
-use super::LoadError;
+use super::{Format, LoadError, Loaded, describe_cut};
 use crate::linear::History;
 use crate::tracing_log::{Entry, Moment, sort};
 use std::collections::BTreeMap;
@@ -43,106 +43,139 @@ enum Action {
     Result,
 }
 
-/// Returns the history, its causal order, and the number of the last line if that line is
-/// truncated.
-pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), LoadError> {
+/// Reads the clients' history and its causal order.
+pub(super) fn read(text: &str) -> Result<Loaded, LoadError> {
     let mut entries = Vec::new();
     let mut cut = None;
-    for (number, line) in
-        (1..).zip(text.split_inclusive('\n')).filter(|(_, line)| !line.trim().is_empty())
-    {
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        if line.trim().is_empty() {
+            continue;
+        }
         match Entry::parse(number, line) {
             Ok(entry) => entries.push(entry),
-            Err(_) if !line.ends_with('\n') => cut = Some(number),
+            Err(_) if !line.ends_with('\n') => cut = Some(describe_cut(number)),
             Err(problem) => return Err(LoadError::new(number, problem)),
         }
     }
-    let mut causality = Causality { moments: BTreeMap::new(), sorted: sort(&mut entries) };
+
+    let sorted = sort(&mut entries);
     let mut clients = Clients::default();
     for entry in entries {
-        if clients.add(&entry)? {
-            causality.moments.insert(entry.line, entry.moment);
+        if let Some(action) = parse_action(&entry.tag) {
+            clients.add(entry, action)?;
         }
     }
-    Ok((clients.history, causality, cut))
+
+    let causality = Some(Causality { moments: clients.moments, sorted });
+    Ok(Loaded { cut, causality, ..Loaded::new(clients.history, Format::Tracing) })
 }
 
 /// Maps a tag to a client action.
 fn parse_action(tag: &str) -> Option<Action> {
     let tag = tag.to_ascii_lowercase();
     let tag = tag.strip_prefix("kvslib").or(tag.strip_prefix("kv")).unwrap_or(&tag);
-    Some(match tag {
-        "get" => Action::Get,
-        "put" => Action::Put,
-        "append" => Action::Append,
-        "delete" => Action::Delete,
-        _ => {
-            let base = tag.strip_suffix("resultrecvd").or(tag.strip_suffix("result"))?;
-            return ["get", "put", "append", "delete"].contains(&base).then_some(Action::Result);
-        }
-    })
+    match tag {
+        "get" => Some(Action::Get),
+        "put" => Some(Action::Put),
+        "append" => Some(Action::Append),
+        "delete" => Some(Action::Delete),
+        _ => match tag.strip_suffix("resultrecvd").or(tag.strip_suffix("result"))? {
+            "get" | "put" | "append" | "delete" => Some(Action::Result),
+            _ => None,
+        },
+    }
+}
+
+/// What an invocation and its result have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OperationKey {
+    tracer: String,
+    /// The `OpId`, or the trace if there is none.
+    id: String,
+}
+
+impl OperationKey {
+    fn of(entry: &Entry) -> OperationKey {
+        let id = entry.text("OpId").unwrap_or_else(|| entry.trace.clone());
+        OperationKey { tracer: entry.moment.tracer.clone(), id }
+    }
+}
+
+struct PendingOperation {
+    action: Action,
+    client: u64,
+    number: u64,
 }
 
 /// The history so far. Tracers are numbered in order of appearance.
 #[derive(Default)]
 struct Clients {
     history: History,
+    /// The clocks of the history's events, by line.
+    moments: BTreeMap<u64, Moment>,
     client_numbers: BTreeMap<String, u64>,
-    /// The pending operations, by tracer and `OpId`, or by trace if they have none.
-    pending: BTreeMap<(String, String), (Action, u64)>,
+    pending: BTreeMap<OperationKey, PendingOperation>,
+    /// The number of operations so far.
     count: u64,
 }
 
 impl Clients {
-    /// Adds an event. Returns whether it belongs to a client.
-    fn add(&mut self, entry: &Entry) -> Result<bool, LoadError> {
-        let Entry { line, moment, trace, tag, body } = entry;
-        let Some(action) = parse_action(tag) else { return Ok(false) };
-        let fail = |problem: &str| LoadError::new(*line, problem);
-        if !body.is_object() && !body.is_null() {
-            return Err(fail("has a Body that is not an object"));
+    fn add(&mut self, entry: Entry, action: Action) -> Result<(), LoadError> {
+        if !entry.body.is_object() && !entry.body.is_null() {
+            return Err(LoadError::new(entry.line, "has a Body that is not an object"));
         }
-        let tracer = moment.tracer.clone();
-        let next = self.client_numbers.len() as u64 + 1;
-        let pending_key = (tracer.clone(), entry.text("OpId").unwrap_or_else(|| trace.clone()));
-        if action == Action::Result {
-            // A server's response is recorded by the server's tracer, not the client's.
-            let Some((invocation, number)) = self.pending.remove(&pending_key) else {
-                return Ok(false);
-            };
-            let outcome = match invocation {
-                // The client received an error, so it is unknown what the servers did.
-                _ if entry.is_error() => KvOutcome::Unknown {},
-                Action::Get => {
-                    let value = entry
-                        .text("Value")
-                        .ok_or_else(|| fail("is the result of a get without a Value"))?;
-                    KvOutcome::Value { value }
-                }
-                _ => KvOutcome::Done {},
-            };
-            let client = self.client_numbers.get(&tracer).copied().unwrap_or(next);
-            let result = self.history.complete(client, number, &outcome, *line);
-            return result
-                .map(|()| true)
-                .map_err(|error| LoadError::from_history_error(*line, &error));
-        }
-        let key = entry.text("Key").ok_or_else(|| fail("is an operation without a Key"))?;
-        let value = || entry.text("Value").ok_or_else(|| fail("is a write without a Value"));
+        if action == Action::Result { self.complete(entry) } else { self.invoke(entry, action) }
+    }
+
+    fn invoke(&mut self, entry: Entry, action: Action) -> Result<(), LoadError> {
+        let key = required_field(&entry, "Key", "an operation")?;
         let call = match action {
-            Action::Put => KvCall::Put { key, value: value()? },
-            Action::Append => KvCall::Append { key, value: value()? },
+            Action::Put => KvCall::Put { key, value: required_field(&entry, "Value", "a write")? },
+            Action::Append => {
+                KvCall::Append { key, value: required_field(&entry, "Value", "a write")? }
+            }
             Action::Delete => KvCall::Delete { key },
             Action::Get | Action::Result => KvCall::Get { key },
         };
-        let client = *self.client_numbers.entry(tracer).or_insert(next);
+
+        let next_client = self.client_numbers.len() as u64 + 1;
+        let client = *self.client_numbers.entry(entry.moment.tracer.clone()).or_insert(next_client);
         self.count += 1;
-        if self.pending.insert(pending_key, (action, self.count)).is_some() {
-            return Err(fail(
-                "starts an operation with the same tracer and OpId as a pending operation",
-            ));
+        let operation = PendingOperation { action, client, number: self.count };
+        let previous = self.pending.insert(OperationKey::of(&entry), operation);
+        if previous.is_some() {
+            let problem =
+                "starts an operation with the same tracer and OpId as a pending operation";
+            return Err(LoadError::new(entry.line, problem));
         }
-        let result = self.history.invoke(client, self.count, &call, *line);
-        result.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))
+
+        self.moments.insert(entry.line, entry.moment);
+        let result = self.history.invoke(client, self.count, &call, entry.line);
+        result.map_err(|error| LoadError::from_history_error(entry.line, &error))
     }
+
+    fn complete(&mut self, entry: Entry) -> Result<(), LoadError> {
+        // Ignore a result without an invocation by the same tracer. It is a server's response.
+        let Some(operation) = self.pending.remove(&OperationKey::of(&entry)) else { return Ok(()) };
+        let outcome = if entry.is_error() {
+            // The client received an error, so it is unknown what the servers did.
+            KvOutcome::Unknown {}
+        } else if operation.action == Action::Get {
+            KvOutcome::Value { value: required_field(&entry, "Value", "the result of a get")? }
+        } else {
+            KvOutcome::Done {}
+        };
+
+        self.moments.insert(entry.line, entry.moment);
+        let result =
+            self.history.complete(operation.client, operation.number, &outcome, entry.line);
+        result.map_err(|error| LoadError::from_history_error(entry.line, &error))
+    }
+}
+
+/// Returns a field of the entry's body. `what` names the entry in the error.
+fn required_field(entry: &Entry, name: &str, what: &str) -> Result<String, LoadError> {
+    entry
+        .text(name)
+        .ok_or_else(|| LoadError::new(entry.line, format!("is {what} without a {name}")))
 }
