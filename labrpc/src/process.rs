@@ -125,13 +125,19 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
     if *port_counter % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
         *port_counter = 0;
     }
-    let mut bind_next = || {
+
+    // Hold all sockets until enough have been found. Try each port at most once.
+    let mut sockets = Vec::new();
+    for _ in PORTS {
+        if sockets.len() == count {
+            break;
+        }
         let offset = *port_counter % PORTS.len() as u64;
         *port_counter += 1;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16))
-    };
-    // Hold all sockets until enough have been found.
-    let sockets: Vec<_> = PORTS.filter_map(|_| bind_next().ok()).take(count).collect();
+        if let Ok(socket) = TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16)) {
+            sockets.push(socket);
+        }
+    }
     if sockets.len() < count {
         return Err(io::Error::new(io::ErrorKind::AddrInUse, "not enough free ports"));
     }

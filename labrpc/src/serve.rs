@@ -5,7 +5,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::io::ErrorKind;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 use tarpc::ServerError;
@@ -44,8 +44,12 @@ struct ReplyOptions {
     may_wait: Cell<bool>,
 }
 
-/// A response, and whether it [may wait](allow_delayed_reply).
-pub(crate) type Reply<T> = (Packet<T>, bool);
+/// A handler's response.
+pub(crate) struct Reply<T> {
+    pub(crate) packet: Packet<T>,
+    /// See [`allow_delayed_reply`].
+    pub(crate) may_wait: bool,
+}
 
 /// Returns the request that the current task is handling, if any.
 pub fn incoming() -> Option<Incoming> {
@@ -124,20 +128,37 @@ where
             let message = format!("this connection does not belong to {}", request.from);
             return Err(ServerError::new(ErrorKind::PermissionDenied, message));
         }
+
+        // Run the service where it can read the request's stamp and set the reply's options.
         let incoming = Incoming { from: request.from, stamp: request.stamp };
         let serve_future = async {
             let mut response = pin!(self.service.clone().serve(context(), request.body));
-            let response = poll_fn(|cx| match response.as_mut().poll(cx) {
-                Poll::Pending => REPLY
-                    .with(|reply| reply.refusal.take())
-                    .map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
-                ready => ready,
-            });
-            Ok((response.await?, REPLY.with(|reply| (reply.stamp.get(), reply.may_wait.get()))))
+            let body = poll_fn(|cx| poll_unless_refused(response.as_mut(), cx)).await?;
+            Ok((
+                body,
+                REPLY.with(|reply| reply.stamp.get()),
+                REPLY.with(|reply| reply.may_wait.get()),
+            ))
         };
-        let (body, (stamp, may_wait)) =
+        let (body, stamp, may_wait) =
             INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serve_future)).await?;
-        Ok((Packet { from: self.me, stamp: stamp.or_else(|| (self.last_stamp)()), body }, may_wait))
+
+        let stamp = stamp.or_else(|| (self.last_stamp)());
+        Ok(Reply { packet: Packet { from: self.me, stamp, body }, may_wait })
+    }
+}
+
+/// Polls a handler. If it has called [`refuse`], and so would wait forever, returns that error.
+fn poll_unless_refused<T>(
+    response: Pin<&mut impl Future<Output = Result<T, ServerError>>>,
+    cx: &mut std::task::Context<'_>,
+) -> Poll<Result<T, ServerError>> {
+    if let Poll::Ready(result) = response.poll(cx) {
+        return Poll::Ready(result);
+    }
+    match REPLY.with(|reply| reply.refusal.take()) {
+        Some(error) => Poll::Ready(Err(error)),
+        None => Poll::Pending,
     }
 }
 
@@ -166,8 +187,8 @@ where
         Box::pin(async move {
             let body = decode(&request.body)
                 .map_err(|error| ServerError::new(ErrorKind::InvalidData, error))?;
-            let (response, _) =
-                handler.respond(Packet { from: request.from, stamp: request.stamp, body }).await?;
+            let request = Packet { from: request.from, stamp: request.stamp, body };
+            let response = handler.respond(request).await?.packet;
             Ok(Packet { from: response.from, stamp: response.stamp, body: encode(&response.body) })
         })
     }

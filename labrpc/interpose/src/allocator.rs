@@ -18,20 +18,22 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
         if !state.enabled.get() {
             return call();
         }
+
+        // Report a stack that is almost full now. If it overflowed inside the allocator, the
+        // allocator's lock would stay held, and reporting the problem requires memory.
         let stack_marker = 0_u8;
-        // If the stack overflowed inside the allocator, its lock would stay held, and reporting the
-        // problem requires memory.
-        if (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get())
-            < MIN_STACK_BYTES
-        {
+        let free_stack = (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get());
+        if free_stack < MIN_STACK_BYTES {
             crate::platform::stack_is_full();
         }
+
         let allocated = state.allocated.get() + bytes;
         state.allocated.set(allocated);
         state.total_allocated.set(state.total_allocated.get().wrapping_add(bytes.max(0) as u64));
         if allocated > state.memory_limit.get() {
             park_forever(Stuck::Memory);
         }
+
         state.in_allocator.set(true);
         let result = call();
         state.in_allocator.set(false);

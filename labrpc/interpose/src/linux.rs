@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// Size of the stack for handling signals, including those caused by a stack overflow.
 const SIGNAL_STACK_BYTES: usize = 1 << 20;
+/// An invalid access within this distance of the stack's end counts as a stack overflow.
+const MAX_OVERFLOW_BYTES: usize = 64 << 10;
 
 /// Returns the address of the C library's original function. Every version of the GNU C library has
 /// the functions used here.
@@ -149,17 +151,21 @@ unsafe extern "C" fn syscall(
         // SAFETY: guaranteed by the caller.
         return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
     }
+
     let is_wait =
         matches!(arg2 as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
     if number != libc::SYS_futex || !is_wait || !STATE.with(forbids_blocking) {
         // SAFETY: guaranteed by the caller.
         return unsafe { real(number, arg1, arg2, arg3, arg4, arg5, arg6) };
     }
-    if arg4 != 0 {
+
+    // A node's code is about to wait. With a timeout, that is misuse, and it times out at once.
+    let timeout = arg4 as *const timespec;
+    if !timeout.is_null() {
         note_misuse(Misuse::Wait);
-        // The thread's clock must show that the time has elapsed, or the caller would wait again.
+        // Advance the thread's clock to the deadline, or the caller would wait again.
         // SAFETY: the caller provides a valid `timespec`.
-        let time = unsafe { &*(arg4 as *const timespec) };
+        let time = unsafe { &*timeout };
         STATE.with(|state| {
             state.now.set(state.now.get().max(futex_deadline(arg2 as c_int, time, state.now.get())))
         });
@@ -167,8 +173,9 @@ unsafe extern "C" fn syscall(
         unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
         return -1;
     }
-    // Another run's thread may hold the lock briefly, for example to print, so wait for it in real
-    // time.
+
+    // Without a timeout, wait in real time up to the limit, because another run's thread may hold
+    // the lock briefly, for example to print.
     let wait = c_long::from(arg2 as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
     let limit = STATE.with(|state| state.lock_wait.get());
     let limit = timespec {
@@ -182,7 +189,7 @@ unsafe extern "C" fn syscall(
         if result == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
             return result;
         }
-        // Writing to standard output can take arbitrarily long if the reader is slow.
+        // The thread is stuck, unless it waits for standard output, whose reader may be slow.
         if !with_blocking_allowed(|| Backtrace::force_capture().to_string()).contains("io::stdio") {
             park_forever(Stuck::Lock);
         }
@@ -276,20 +283,25 @@ pub(crate) fn stack_is_full() {
     unsafe { libc::raise(libc::SIGSEGV) };
 }
 
+/// Handles a fatal signal: parks a protected thread, and leaves any other to the previous handler.
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
     let (was_raised, address) =
         unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
     let index = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
-    if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack_bottom.get())) {
-        let is_stack_overflow = signal == libc::SIGSEGV
-            && (was_raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
-        park_forever(if is_stack_overflow {
-            Stuck::Stack
-        } else {
-            Stuck::Signal(FATAL_SIGNALS[index].1)
-        });
+
+    if STATE.with(|state| state.enabled.get()) {
+        // The stack has overflowed if `stack_is_full` raised the signal, or if the address is near
+        // the stack's end.
+        let stack_bottom = STATE.with(|state| state.stack_bottom.get());
+        let is_near_stack_end = address.abs_diff(stack_bottom) < MAX_OVERFLOW_BYTES;
+        if signal == libc::SIGSEGV && (was_raised || is_near_stack_end) {
+            park_forever(Stuck::Stack);
+        }
+        let (_, description) = FATAL_SIGNALS[index];
+        park_forever(Stuck::Signal(description));
     }
+
     // The fault did not occur in a run. Restore the previous handler, which receives the signal
     // when the fault recurs.
     if let Some(previous) = PREVIOUS_ACTIONS.get() {
@@ -309,6 +321,8 @@ fn install_handlers() {
             action.sa_sigaction = on_stop as extern "C" fn(c_int) as usize;
             action.sa_flags = libc::SA_RESTART;
             libc::sigaction(libc::SIGURG, &action, null_mut());
+
+            // Save the previous handlers of the fatal signals before replacing them.
             let mut previous: [libc::sigaction; FATAL_SIGNALS.len()] = zeroed();
             action.sa_sigaction =
                 on_fault as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
@@ -382,7 +396,8 @@ pub fn confine() -> bool {
         let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
         let (off, on): (c_long, c_long) = (0, 1);
         let mode = c_long::from(libc::SECCOMP_MODE_FILTER);
-        // SAFETY: the arguments have the types that prctl(2) lists, and the kernel copies the filter.
+        // SAFETY: the arguments have the types that prctl(2) lists, and the kernel copies the
+        // filter.
         unsafe {
             libc::prctl(libc::PR_SET_DUMPABLE, off) == 0
                 && libc::prctl(libc::PR_SET_NO_NEW_PRIVS, on, off, off, off) == 0

@@ -71,19 +71,26 @@ impl Guarantee {
 fn test_this_thread() -> Guarantee {
     let limits = Limits { memory: usize::MAX, lock_wait: Duration::from_secs(1) };
     let _guard = protect(7, limits, |_, _| ());
+
+    // Check that both clocks follow virtual time. Its start is arbitrary.
     set_now(12_345_000_000_000);
     let instant = Instant::now();
     let time = SystemTime::now();
     set_now(12_346_000_000_000);
     let second = Duration::from_secs(1);
     let clock = instant.elapsed() == second && time.elapsed().ok() == Some(second);
+
+    // Check that the keys of a hash map come from our generator.
     let count_draws = || STATE.with(|state| state.draws.get());
     let draws_before = count_draws();
     drop(std::hash::RandomState::new());
     let hash_order = count_draws() > draws_before;
+
+    // Check that starting a thread is refused and reported.
     forbid_blocking(true);
     let refused = std::thread::Builder::new().spawn(|| ()).is_err();
     forbid_blocking(false);
     let threads = refused && take_misuse().is_some();
+
     Guarantee { clock, randomness: platform::is_getrandom_interposed(), hash_order, threads }
 }

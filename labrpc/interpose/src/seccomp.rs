@@ -28,20 +28,19 @@ const ALLOWED_CALLS: &[libc::c_long] = &[
 
 /// Returns the filter. Other calls fail with `EPERM`.
 pub(crate) fn filter() -> Vec<sock_filter> {
-    let instruction = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
-    let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, offset);
-    let jump = |test, value, if_true, if_false| {
-        instruction(libc::BPF_JMP | test | libc::BPF_K, if_true, if_false, value)
-    };
-    let finish = |action| instruction(libc::BPF_RET | libc::BPF_K, 0, 0, action);
     let allow = finish(libc::SECCOMP_RET_ALLOW);
     let deny = finish(libc::SECCOMP_RET_ERRNO | libc::EPERM as u32);
 
+    // Deny calls of another architecture, whose numbers have different meanings.
     let mut filter = vec![load(ARCHITECTURE_OFFSET), jump(libc::BPF_JEQ, ARCHITECTURE, 1, 0), deny];
+
+    // Allow the listed calls.
     filter.push(load(NUMBER_OFFSET));
     for call in ALLOWED_CALLS {
         filter.extend([jump(libc::BPF_JEQ, *call as u32, 0, 1), allow]);
     }
+
+    // Allow `openat` if its flags only ask to read, and deny everything else.
     let changes_file = (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) as u32;
     filter.extend([
         jump(libc::BPF_JEQ, libc::SYS_openat as u32, 0, 3),
@@ -51,4 +50,25 @@ pub(crate) fn filter() -> Vec<sock_filter> {
         deny,
     ]);
     filter
+}
+
+/// Loads the 32 bits at this offset of `seccomp_data`.
+fn load(offset: u32) -> sock_filter {
+    sock_filter {
+        code: (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS) as u16,
+        jt: 0,
+        jf: 0,
+        k: offset,
+    }
+}
+
+/// Tests the loaded number against `value`, and skips a number of instructions.
+fn jump(test: u32, value: u32, skip_if_true: u8, skip_if_false: u8) -> sock_filter {
+    let code = (libc::BPF_JMP | test | libc::BPF_K) as u16;
+    sock_filter { code, jt: skip_if_true, jf: skip_if_false, k: value }
+}
+
+/// Ends the filter with this action.
+fn finish(action: u32) -> sock_filter {
+    sock_filter { code: (libc::BPF_RET | libc::BPF_K) as u16, jt: 0, jf: 0, k: action }
 }

@@ -14,7 +14,7 @@ use tokio::world::Alarm;
 pub(crate) enum Action {
     /// Wakes a sleeper.
     Wake(Rc<Sleeper>),
-    /// Completes a sleep of tokio's.
+    /// Completes a `tokio::time::Sleep`.
     Ring(Weak<Alarm>),
     /// Changes the world, for example by delivering a message.
     Callback(Box<dyn FnOnce()>),

@@ -15,6 +15,15 @@ use std::rc::Rc;
 /// Duration of a sync, in nanoseconds.
 const SYNC_NS: RangeInclusive<u64> = MS / 2..=2 * MS;
 
+/// A request to drop old records, which waits until the later ones are durable.
+#[derive(Clone, Copy)]
+struct Truncation {
+    /// The records with lower numbers are dropped.
+    first_kept: u64,
+    /// The last record that must be durable first.
+    after_durable: u64,
+}
+
 /// A node's records, across all its incarnations.
 ///
 /// Every write and every completed sync is a *crash point*, numbered from 1. A test can crash the
@@ -22,13 +31,14 @@ const SYNC_NS: RangeInclusive<u64> = MS / 2..=2 * MS;
 pub(crate) struct SimDisk {
     clock: Rc<Clock>,
     rng: RefCell<Stream>,
+    /// The records with their sequence numbers, oldest first.
     records: RefCell<VecDeque<(u64, Vec<u8>)>>,
     /// Sequence number of the last written record.
     last_written: Cell<u64>,
     /// Sequence number of the last durable record.
     last_durable: Cell<u64>,
-    /// Records numbered below the first value are dropped once `durable` reaches the second.
-    pending_truncation: Cell<(u64, u64)>,
+    pending_truncation: Cell<Option<Truncation>>,
+    /// The number of crash points passed so far, and the one at which a test wants a crash.
     crash_points: Cell<u64>,
     crash_at: Cell<Option<u64>>,
     crash_node: Box<dyn Fn()>,
@@ -50,7 +60,7 @@ impl SimDisk {
             records: RefCell::default(),
             last_written: Cell::new(0),
             last_durable: Cell::new(0),
-            pending_truncation: Cell::new((0, 0)),
+            pending_truncation: Cell::new(None),
             crash_points: Cell::new(0),
             crash_at: Cell::new(None),
             crash_node,
@@ -92,11 +102,12 @@ impl SimDisk {
             Some(records) => records.min(unsynced),
             None => self.rng.borrow_mut().draw(0..=unsynced),
         };
-        let kept_count = self.last_durable.get() + kept_count;
-        self.records.borrow_mut().retain(|(number, _)| *number <= kept_count);
-        self.last_written.set(kept_count);
-        self.last_durable.set(kept_count);
-        self.pending_truncation.set((0, 0));
+
+        let last_kept = self.last_durable.get() + kept_count;
+        self.records.borrow_mut().retain(|(number, _)| *number <= last_kept);
+        self.last_written.set(last_kept);
+        self.last_durable.set(last_kept);
+        self.pending_truncation.set(None);
         self.crash_at.set(None);
     }
 
@@ -107,10 +118,12 @@ impl SimDisk {
         }
     }
 
+    /// Completes a sync that began when `last_written` was the last record.
     fn mark_synced(&self, last_written: u64) {
         self.last_durable.set(self.last_durable.get().max(last_written));
-        let (first_kept, durable_at) = self.pending_truncation.get();
-        if self.last_durable.get() >= durable_at {
+        if let Some(Truncation { first_kept, after_durable }) = self.pending_truncation.get()
+            && self.last_durable.get() >= after_durable
+        {
             self.records.borrow_mut().retain(|(number, _)| *number >= first_kept);
         }
         self.pass_crash_point();
@@ -159,7 +172,10 @@ impl Disk for DiskHandle {
 
     fn forget_before(&self, number: u64) {
         if self.incarnation.is_alive() {
-            self.disk.pending_truncation.set((number, self.disk.last_written.get()));
+            let after_durable = self.disk.last_written.get();
+            self.disk
+                .pending_truncation
+                .set(Some(Truncation { first_kept: number, after_durable }));
         }
     }
 

@@ -72,8 +72,11 @@ struct ReadyQueue {
 /// Maximum number of captured wake-ups.
 const MAX_CAPTURED_WAKE_UPS: usize = 20;
 
-/// The node whose code woke a task, and the backtrace.
-type WakeUp = (Option<Node>, Backtrace);
+/// The code that woke a task. Captured to explain a livelock.
+struct WakeUp {
+    node: Option<Node>,
+    backtrace: Backtrace,
+}
 
 impl ReadyQueue {
     fn queue(&self) -> MutexGuard<'_, VecDeque<TaskId>> {
@@ -97,16 +100,19 @@ impl Wake for TaskWaker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        // Only one thread wakes tasks, so this needs no atomic swap.
-        if !self.queued.load(Ordering::Relaxed) {
-            self.queued.store(true, Ordering::Relaxed);
-            let ready = &self.ready;
-            if ready.capture.load(Ordering::Relaxed) && ready.capture.swap(false, Ordering::Relaxed)
-            {
-                ready.captured().push((turn::current_node(), Backtrace::force_capture()));
-            }
-            ready.queue().push_back(self.id);
+        // Only one thread wakes tasks, so the flags need no atomic swap.
+        if self.queued.load(Ordering::Relaxed) {
+            return;
         }
+        self.queued.store(true, Ordering::Relaxed);
+
+        let ready = &self.ready;
+        if ready.capture.load(Ordering::Relaxed) {
+            ready.capture.store(false, Ordering::Relaxed);
+            let node = turn::current_node();
+            ready.captured().push(WakeUp { node, backtrace: Backtrace::force_capture() });
+        }
+        ready.queue().push_back(self.id);
     }
 }
 
@@ -121,7 +127,8 @@ pub(crate) struct RunningTask {
 impl Executor {
     /// Adds a task and wakes it.
     pub(crate) fn spawn(&self, owner: Incarnation, future: LocalBoxFuture<'static, ()>) {
-        self.add(owner, future).1.wake();
+        let (_, waker) = self.add(owner, future);
+        waker.wake();
     }
 
     /// Adds a task without waking it.
@@ -131,10 +138,11 @@ impl Executor {
         future: LocalBoxFuture<'static, ()>,
     ) -> (TaskId, Waker) {
         let mut tasks = self.tasks.borrow_mut();
-        let slot = tasks.free_slots.pop().unwrap_or_else(|| {
+        let slot = tasks.free_slots.pop().unwrap_or(tasks.slots.len());
+        if slot == tasks.slots.len() {
             tasks.slots.push(None);
-            tasks.slots.len() - 1
-        });
+        }
+
         tasks.spawn_count += 1;
         let id = TaskId { slot, serial: tasks.spawn_count };
         let wake =
@@ -228,6 +236,8 @@ impl Executor {
                 tasks.free_slots.push(slot);
             }
         }
+
+        // Release the table first, because a destructor may spawn tasks.
         drop(tasks);
         drop(dead_tasks);
     }
@@ -243,14 +253,14 @@ impl Executor {
     /// code and kit code wake each other, the student's location is preferred.
     pub(crate) fn captured_wake_up(&self) -> (Option<Node>, Option<String>) {
         let captured = std::mem::take(&mut *self.ready.captured());
-        let locations: Vec<_> = captured
+        let mut locations = Vec::new();
+        for WakeUp { node, backtrace } in &captured {
+            locations.push((*node, location::find_location(backtrace)));
+        }
+        let student_code = locations
             .iter()
-            .map(|(node, backtrace)| (*node, location::find_location(backtrace)))
-            .collect();
-        let is_student_code = |wake_up: &&(_, Option<String>)| {
-            wake_up.1.as_deref().is_some_and(location::is_student_location)
-        };
-        locations.iter().find(is_student_code).or(locations.first()).cloned().unwrap_or_default()
+            .find(|(_, location)| location.as_deref().is_some_and(location::is_student_location));
+        student_code.or(locations.first()).cloned().unwrap_or_default()
     }
 
     /// Returns the number of tasks per node.

@@ -13,6 +13,12 @@ use crate::sim::Sim;
 use crate::world::World;
 use labrpc::schema::{Event, Node, Server};
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LinkState {
+    Cut,
+    Healed,
+}
+
 impl Sim {
     /// Crashes a node. Its tasks are dropped, only a prefix of its unsynced records survives, and
     /// messages that it has not sent yet are never sent. Does nothing if it is down.
@@ -64,22 +70,24 @@ impl Sim {
     /// before 1970. The offset survives restarts, and 0 ends the fault. `Instant` and timers are
     /// not affected.
     pub fn set_clock(&self, node: Node, offset_seconds: i64) {
-        if offset_seconds == 0
-            || self.begin_fault("set the clock of", &format!("{node} to {offset_seconds:+} s"))
-        {
-            self.world.machines.clock_offsets.borrow_mut().insert(node, offset_seconds);
-            self.world.use_wall_clock();
+        if offset_seconds != 0 {
+            let description = format!("{node} to {offset_seconds:+} s");
+            let is_planned = self.begin_fault("set the clock of", &description);
+            if !is_planned {
+                return;
+            }
         }
+        self.world.machines.clock_offsets.borrow_mut().insert(node, offset_seconds);
+        self.world.use_wall_clock();
     }
 
     /// Counts a fault that the test injects itself, described as `verb what`. Returns false if the
     /// plan leaves it out.
     pub fn begin_fault(&self, verb: &str, description: &str) -> bool {
         let faults = &self.world.faults;
-        faults
-            .next_fault(None)
-            .inspect(|number| faults.record_fault(*number, verb, description))
-            .is_some()
+        let Some(number) = faults.next_fault(None) else { return false };
+        faults.record_fault(number, verb, description);
+        true
     }
 
     /// Like [`exit`](Self::exit), for a crash that the test has [announced](Self::begin_fault).
@@ -153,59 +161,55 @@ impl Sim {
     pub fn cut(&self, from: Server, to: Server) {
         let faults = &self.world.faults;
         let Some(number) = faults.next_fault(Some(Group::Cuts)) else { return };
-        if self.set_cut(from, to, true) {
+        if self.set_link(from, to, LinkState::Cut) {
             faults.record_fault(number, "cut", &format!("{from}→{to}"));
         }
     }
 
     /// Heals the link from one server to another, in this direction only.
     pub fn heal(&self, from: Server, to: Server) {
-        self.set_cut(from, to, false);
+        self.set_link(from, to, LinkState::Healed);
     }
 
     /// Cuts or heals one direction of a link. Returns false if nothing changed.
-    fn set_cut(&self, from: Server, to: Server, cut: bool) -> bool {
+    fn set_link(&self, from: Server, to: Server, state: LinkState) -> bool {
         let World { network, fault_recorder, .. } = &*self.world;
-        let is_change = network.links.is_cut(from.into(), to.into()) != cut;
-        if is_change {
-            network.links.change(from.into(), to.into(), |link| link.cut = cut);
-            let event = if cut { Event::Cut { from, to } } else { Event::Heal { from, to } };
-            fault_recorder.record(event, None, None);
+        let cut = state == LinkState::Cut;
+        if network.links.is_cut(from.into(), to.into()) == cut {
+            return false;
         }
-        is_change
+
+        network.links.change(from.into(), to.into(), |link| link.cut = cut);
+        let event = if cut { Event::Cut { from, to } } else { Event::Heal { from, to } };
+        fault_recorder.record(event, None, None);
+        true
     }
 
     /// Allows communication only between servers in the same group. Servers that are not in any
     /// group are isolated.
     pub fn partition(&self, servers: &[Server], groups: &[&[Server]]) {
-        let format_group =
-            |group: &&[Server]| group.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
-        let isolated =
-            servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));
-        let group_texts = groups.iter().map(format_group).chain(isolated.map(Server::to_string));
-        let description = group_texts.collect::<Vec<_>>().join(" | ");
-        let is_separated = |from: &Server, to: &Server| {
-            !groups.iter().any(|group| group.contains(from) && group.contains(to))
-        };
-        let pairs = || servers.iter().flat_map(|from| servers.iter().map(move |to| (from, to)));
-        let pairs = || pairs().filter(|(from, to)| from != to);
+        let mut links = Vec::new();
+        for &from in servers {
+            links.extend(servers.iter().filter(|to| **to != from).map(|&to| (from, to)));
+        }
+
+        // The call counts as a fault only if it separates some servers.
         let faults = &self.world.faults;
-        let number = if pairs().any(|(from, to)| is_separated(from, to)) {
-            faults.next_fault(None)
-        } else {
-            None
-        };
+        let is_fault = links.iter().any(|&(from, to)| !share_group(groups, from, to));
+        let number = if is_fault { faults.next_fault(None) } else { None };
+
+        // Cut the links between groups, unless the plan skips the fault. Heal those within a group
+        // in any case, because healing is never skipped.
         let mut changed = false;
-        for (from, to) in pairs() {
-            if !is_separated(from, to) {
-                // Do this even if the plan skips the partition, because healing is never skipped.
-                self.set_cut(*from, *to, false);
+        for (from, to) in links {
+            if share_group(groups, from, to) {
+                self.set_link(from, to, LinkState::Healed);
             } else if number.is_some() {
-                changed |= self.set_cut(*from, *to, true);
+                changed |= self.set_link(from, to, LinkState::Cut);
             }
         }
-        if let Some(number) = number.filter(|_| changed) {
-            faults.record_fault(number, "partition", &description);
+        if changed && let Some(number) = number {
+            faults.record_fault(number, "partition", &describe_partition(servers, groups));
         }
     }
 
@@ -215,8 +219,8 @@ impl Sim {
         let Some(number) = faults.next_fault(None) else { return };
         let mut changed = false;
         for other in servers.iter().filter(|other| **other != server) {
-            changed |= self.set_cut(server, *other, true);
-            changed |= self.set_cut(*other, server, true);
+            changed |= self.set_link(server, *other, LinkState::Cut);
+            changed |= self.set_link(*other, server, LinkState::Cut);
         }
         if changed {
             faults.record_fault(number, "isolate", &server.to_string());
@@ -227,4 +231,22 @@ impl Sim {
     pub fn heal_all(&self, servers: &[Server]) {
         self.partition(servers, &[servers]);
     }
+}
+
+fn share_group(groups: &[&[Server]], first: Server, second: Server) -> bool {
+    groups.iter().any(|group| group.contains(&first) && group.contains(&second))
+}
+
+/// Lists the groups, and then each isolated server: `s1 s2 | s3 s4 | s5`.
+fn describe_partition(servers: &[Server], groups: &[&[Server]]) -> String {
+    let mut parts = Vec::new();
+    for group in groups {
+        parts.push(group.iter().map(Server::to_string).collect::<Vec<_>>().join(" "));
+    }
+    for server in servers {
+        if !groups.iter().any(|group| group.contains(server)) {
+            parts.push(server.to_string());
+        }
+    }
+    parts.join(" | ")
 }

@@ -7,21 +7,24 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// Delivers a message. It is `None` until the message has arrived.
+/// A message's place in a queue. Once the message has arrived, it holds the function that delivers
+/// it.
 type Arrival = Rc<Cell<Option<Box<dyn FnOnce()>>>>;
 type Queue = Rc<RefCell<VecDeque<Arrival>>>;
 
-/// The messages in flight on each link, oldest first. `None` if links may reorder messages.
 #[derive(Default)]
-pub(crate) struct Fifo(RefCell<Option<SortedMap<(Node, Node), Queue>>>);
+pub(crate) struct Fifo {
+    /// The messages in flight on each link, oldest first. `None` if links may reorder messages.
+    queues: RefCell<Option<SortedMap<(Node, Node), Queue>>>,
+}
 
 impl Fifo {
     pub(crate) fn enable(&self) {
-        self.0.borrow_mut().get_or_insert_default();
+        self.queues.borrow_mut().get_or_insert_default();
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
-        self.0.borrow().is_some()
+        self.queues.borrow().is_some()
     }
 
     /// Reserves the next place on a link. Returns what to call when the message arrives.
@@ -31,25 +34,34 @@ impl Fifo {
         link: (Node, Node),
         deliver: impl FnOnce() + 'static,
     ) -> Box<dyn FnOnce()> {
-        let mut queues = self.0.borrow_mut();
+        let mut queues = self.queues.borrow_mut();
         let Some(queues) = queues.as_mut() else { return Box::new(deliver) };
         let arrival = Arrival::default();
         let queue = queues.get_or_default(link);
         queue.borrow_mut().push_back(arrival.clone());
-        // The queue owns the waiting messages, and they own the network.
-        let (queue, clock) = (Rc::downgrade(queue), Rc::downgrade(clock));
+
+        // Use weak references to avoid a cycle: the queue owns the waiting messages, and they own
+        // the network.
+        let queue = Rc::downgrade(queue);
+        let clock = Rc::downgrade(clock);
         Box::new(move || {
-            let (Some(queue), Some(clock)) = (queue.upgrade(), clock.upgrade()) else { return };
-            arrival.set(Some(Box::new(deliver)));
-            let mut queue = queue.borrow_mut();
-            while let Some(deliver) = queue.front().and_then(|arrival| arrival.take()) {
-                queue.pop_front();
-                clock.schedule(clock.now(), Action::Callback(deliver));
+            if let (Some(queue), Some(clock)) = (queue.upgrade(), clock.upgrade()) {
+                arrival.set(Some(Box::new(deliver)));
+                deliver_arrived(&mut queue.borrow_mut(), &clock);
             }
         })
     }
 
     pub(crate) fn clear(&self) {
-        self.0.take();
+        self.queues.take();
+    }
+}
+
+/// Delivers the messages at the front of a queue, up to the first that is still in flight.
+fn deliver_arrived(queue: &mut VecDeque<Arrival>, clock: &Clock) {
+    while let Some(arrival) = queue.front() {
+        let Some(deliver) = arrival.take() else { return };
+        queue.pop_front();
+        clock.schedule(clock.now(), Action::Callback(deliver));
     }
 }

@@ -54,7 +54,8 @@ pub(crate) fn without_root(path: &str) -> &str {
     if !Path::new(path).is_absolute() {
         return path;
     }
-    // The course may have been copied or renamed more than once, with a build in between.
+    // Find an end of the path that exists in the workspace and has at least two directories. The
+    // course may have been copied or renamed more than once, with a build in between.
     for (index, _) in path.match_indices('/') {
         let tail = &path[index + 1..];
         if tail.matches('/').count() >= 2 && workspace_root().join(tail).is_file() {
@@ -116,16 +117,17 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
     // The alternate format has full paths. The line after each function has its location.
     let text = format!("{backtrace:#}");
     let mut function = "";
-    let parse_frame = |line| {
-        let line = str::trim_start(line);
+    let mut frames = Vec::new();
+    for line in text.lines().map(str::trim_start) {
         let Some(location) = line.strip_prefix("at ") else {
             function = line.split_once(": ").map_or(line, |(_, name)| name);
-            return None;
+            continue;
         };
-        let (file, line) = user_location(location)?;
-        Some(Frame { function: function.to_owned(), file, line })
-    };
-    text.lines().filter_map(parse_frame).collect()
+        if let Some((file, line)) = user_location(location) {
+            frames.push(Frame { function: function.to_owned(), file, line });
+        }
+    }
+    frames
 }
 
 /// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the
@@ -133,11 +135,16 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
 fn user_location(frame: &str) -> Option<(String, String)> {
     let frame = frame.replace('\\', "/");
     let mut parts = frame.rsplitn(3, ':');
-    let _ = parts.next()?;
+    let _column = parts.next()?;
     let line = parts.next()?;
     // The build may have made paths relative to the workspace.
     let file = without_root(parts.next()?);
+
+    // A path that is still absolute, on Unix or with a drive letter, is outside the workspace.
     let is_external = file.starts_with('/') || file.chars().nth(1) == Some(':');
-    let kit = KIT_DIRS.iter().any(|kit| file.starts_with(kit)) || !file.ends_with(".rs");
-    (!is_external && !kit).then(|| (file.to_owned(), line.to_owned()))
+    let is_kit = KIT_DIRS.iter().any(|kit| file.starts_with(kit));
+    if is_external || is_kit || !file.ends_with(".rs") {
+        return None;
+    }
+    Some((file.to_owned(), line.to_owned()))
 }

@@ -93,6 +93,7 @@ impl Network {
         if self.faults.plan().prompt { *range.start() } else { delay }
     }
 
+    /// Counts the bytes of a message. For a request, `requester` is its sender and its service.
     pub(crate) fn count(&self, bytes: usize, requester: Option<(Node, &'static str)>) {
         let mut counters = self.counters.borrow_mut();
         counters.bytes += bytes as u64;
@@ -153,13 +154,10 @@ impl Wire for SimWire {
         let slot = Rc::new(Slot::default());
         // Requests are variants of an enum, whose encoding begins with the variant's number.
         let method = request.body.first().copied().unwrap_or(0);
-        Rc::new(Call {
-            wire: self.clone(),
-            slot: slot.clone(),
-            method,
-            was_held: Cell::new(false),
-        })
-        .send(request);
+        let call =
+            Call { wire: self.clone(), slot: slot.clone(), method, was_held: Cell::new(false) };
+        Rc::new(call).send(request);
+
         Box::pin(poll_fn(move |cx| match slot.result.borrow_mut().take() {
             Some(result) => Poll::Ready(result),
             None => {
@@ -170,57 +168,77 @@ impl Wire for SimWire {
     }
 }
 
+/// One of the two messages of a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leg {
+    Request,
+    Reply,
+}
+
+/// The reasons for a loss, as they appear in the trace.
+const CUT: &str = "the link is cut";
+const CUT_IN_FLIGHT: &str = "the link was cut while the message was in flight";
+const DROPPED: &str = "dropped at random";
+
 /// An in-flight call: the request to the server, and the reply.
 struct Call {
     wire: SimWire,
     slot: Rc<Slot>,
     method: u8,
+    /// Whether the test has delayed the request; see [`Handling::Hold`].
     was_held: Cell<bool>,
 }
 
 impl Call {
     /// Asks the test what to do with the request or the reply. Returns `None` if it is sent as
     /// usual.
-    fn intercept(&self, is_reply: bool) -> Option<Handling> {
+    fn intercept(&self, leg: Leg) -> Option<Handling> {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(is_reply);
+        let (from, to) = self.sender_and_receiver(leg);
+        let is_reply = leg == Leg::Reply;
         let kind = MessageType { service: self.wire.service, method: self.method, is_reply };
         let message = Message { from, to, kind, answers_held: self.was_held.get() };
         let handling = network.interceptor.borrow_mut().as_mut()?(&message)?;
-        let action = match (&handling, is_reply) {
-            (Handling::Lose, false) => "lose a request",
-            (Handling::Lose, true) => "lose a reply",
-            (Handling::Hold(_), false) => "delay a request",
-            (Handling::Hold(_), true) => "delay a reply",
-            (Handling::Repeat(_), false) if !network.fifo.is_enabled() => "repeat a request",
+
+        // The test's choice counts as a loss, so the plan can skip it.
+        let action = match (&handling, leg) {
+            (Handling::Lose, Leg::Request) => "lose a request",
+            (Handling::Lose, Leg::Reply) => "lose a reply",
+            (Handling::Hold(_), Leg::Request) => "delay a request",
+            (Handling::Hold(_), Leg::Reply) => "delay a reply",
+            (Handling::Repeat(_), Leg::Request) if !network.fifo.is_enabled() => "repeat a request",
             (Handling::Repeat(_), _) => return None,
         };
-        network.faults.next_loss(from, to, action).then_some(handling)
+        if network.faults.next_loss(from, to, action) { Some(handling) } else { None }
     }
 
-    /// Returns the sender and receiver of the request or of the reply.
-    fn sender_and_receiver(&self, is_reply: bool) -> (Node, Node) {
+    fn sender_and_receiver(&self, leg: Leg) -> (Node, Node) {
         let caller = self.wire.caller.node;
         let server = self.wire.to;
-        if is_reply { (server, caller) } else { (caller, server) }
+        match leg {
+            Leg::Request => (caller, server),
+            Leg::Reply => (server, caller),
+        }
     }
 
+    /// Puts the request on its link.
     fn send(self: Rc<Self>, request: Packet<Vec<u8>>) {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(false);
+        let (from, to) = self.sender_and_receiver(Leg::Request);
         network.count(request.body.len(), Some((from, self.wire.service)));
         let Link { lose_requests, duplicate_requests, delay_ns, cut, .. } =
             network.links.read(from, to, Link::clone);
         if cut {
-            return self.lose(Some(&request), false, "the link is cut");
+            return self.lose(Some(&request), Leg::Request, CUT);
         }
 
-        match self.intercept(false) {
+        // Let the test decide first.
+        match self.intercept(Leg::Request) {
             None => {}
-            Some(Handling::Lose) => return self.lose(Some(&request), false, "dropped at random"),
+            Some(Handling::Lose) => return self.lose(Some(&request), Leg::Request, DROPPED),
             Some(Handling::Hold(latch)) => {
                 self.was_held.set(true);
-                let serve = self.in_order(false, |call| call.serve(request));
+                let serve = self.in_order(Leg::Request, |call| call.serve(request));
                 let network = network.clone();
                 return latch.hold(move || network.schedule(0, serve));
             }
@@ -231,10 +249,11 @@ impl Call {
             }
         }
 
-        // Draw before asking the plan, so that a skipped fault uses the same random numbers.
+        // Lose or duplicate the request at random. Draw before asking the plan, so that a skipped
+        // fault uses the same random numbers.
         if network.chance(lose_requests) {
             if network.faults.next_loss(from, to, "lose a request") {
-                return self.lose(Some(&request), false, "dropped at random");
+                return self.lose(Some(&request), Leg::Request, DROPPED);
             }
             let delay = self.delay_without_loss(&delay_ns);
             return self.clone().arrive_after(delay, request);
@@ -245,46 +264,45 @@ impl Call {
                 self.clone().arrive_after(delay, request.clone());
             }
         }
+
         let delay = network.delay(&delay_ns);
         self.clone().arrive_after(delay, request);
     }
 
     fn arrive_after(self: Rc<Self>, delay: u64, request: Packet<Vec<u8>>) {
-        let delay = delay + self.transmission_time(request.body.len(), false);
-        self.wire.network.schedule_boxed(delay, self.in_order(false, |call| call.arrive(request)));
+        let delay = delay + self.transmission_time(request.body.len(), Leg::Request);
+        let arrive = self.in_order(Leg::Request, |call| call.arrive(request));
+        self.wire.network.schedule_boxed(delay, arrive);
     }
 
-    /// Returns what to call when the request or the reply reaches the end of its link.
+    /// Returns what to call when the request or the reply reaches the end of its link. On a FIFO
+    /// link, `deliver` then waits for the earlier messages.
     fn in_order(
         self: &Rc<Self>,
-        is_reply: bool,
+        leg: Leg,
         deliver: impl FnOnce(Rc<Self>) + 'static,
     ) -> Box<dyn FnOnce()> {
         let Network { fifo, clock, .. } = &*self.wire.network;
         let call = self.clone();
-        fifo.send(clock, self.sender_and_receiver(is_reply), move || deliver(call))
+        fifo.send(clock, self.sender_and_receiver(leg), move || deliver(call))
     }
 
     /// Returns how long the link takes to transmit a message.
-    fn transmission_time(&self, bytes: usize, is_reply: bool) -> u64 {
+    fn transmission_time(&self, bytes: usize, leg: Leg) -> u64 {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(is_reply);
+        let (from, to) = self.sender_and_receiver(leg);
         network.links.enqueue(from, to, bytes, network.clock.now())
     }
 
     fn arrive(self: Rc<Self>, request: Packet<Vec<u8>>) {
-        let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(false);
-        if network.links.is_cut(from, to) {
-            return self.lose(
-                Some(&request),
-                false,
-                "the link was cut while the message was in flight",
-            );
+        let (from, to) = self.sender_and_receiver(Leg::Request);
+        if self.wire.network.links.is_cut(from, to) {
+            return self.lose(Some(&request), Leg::Request, CUT_IN_FLIGHT);
         }
         self.serve(request);
     }
 
+    /// Starts a task on the server that handles the request and replies.
     fn serve(self: Rc<Self>, request: Packet<Vec<u8>>) {
         let network = &self.wire.network;
         let Some((server, handler)) = network.nodes.handler(self.wire.to, self.wire.service) else {
@@ -293,51 +311,57 @@ impl Call {
             } else {
                 "the receiver is down"
             };
-            return self.lose(Some(&request), false, reason);
+            return self.lose(Some(&request), Leg::Request, reason);
         };
-        let mut guard = ReplyGuard(Some(self.clone()));
+
+        let mut guard = ReplyGuard { call: Some(self.clone()) };
         let incarnation = server.clone();
         let serve_future = async move {
             let response = handler.handle(request).await;
-            // A handler that passes a crash point of the disk still finishes its turn.
-            if let Some(call) = guard.0.take_if(|_| incarnation.is_alive()) {
-                call.reply(response);
+            // Reply only if the server is still up. A handler that crashes it at a crash point of
+            // the disk runs on until it yields.
+            if incarnation.is_alive() {
+                guard.reply(response);
             }
         };
         network.nodes.executor.spawn(server, Box::pin(serve_future));
     }
 
+    /// Puts the reply on its link.
     fn reply(self: Rc<Self>, response: Result<Packet<Vec<u8>>, ServerError>) {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(true);
+        let (from, to) = self.sender_and_receiver(Leg::Reply);
         let packet = response.as_ref().ok();
         let bytes = packet.map_or(0, |packet| packet.body.len());
         network.count(bytes, None);
         let Link { lose_replies, late_replies, delay_ns, cut, .. } =
             network.links.read(from, to, Link::clone);
         if cut {
-            return self.lose(packet, true, "the link is cut");
+            return self.lose(packet, Leg::Reply, CUT);
         }
 
-        match self.intercept(true) {
+        // Let the test decide first.
+        match self.intercept(Leg::Reply) {
             None | Some(Handling::Repeat(_)) => {}
-            Some(Handling::Lose) => return self.lose(packet, true, "dropped at random"),
+            Some(Handling::Lose) => return self.lose(packet, Leg::Reply, DROPPED),
             Some(Handling::Hold(latch)) => {
                 let result = response.map_err(RpcError::Server);
-                return latch.hold(self.in_order(true, |call| call.slot.fill(result)));
+                return latch.hold(self.in_order(Leg::Reply, |call| call.slot.fill(result)));
             }
         }
 
+        // Lose or delay the reply at random.
         let delay = if network.chance(lose_replies) {
             if network.faults.next_loss(from, to, "lose a reply") {
-                return self.lose(packet, true, "dropped at random");
+                return self.lose(packet, Leg::Reply, DROPPED);
             }
             self.delay_without_loss(&delay_ns)
         } else {
             network.delay(&delay_ns) + self.extra_reply_delay(late_replies)
         };
-        let delay = delay + self.transmission_time(bytes, true);
-        network.schedule_boxed(delay, self.in_order(true, |call| call.deliver_reply(response)));
+        let delay = delay + self.transmission_time(bytes, Leg::Reply);
+        network
+            .schedule_boxed(delay, self.in_order(Leg::Reply, |call| call.deliver_reply(response)));
     }
 
     /// Returns the additional delay of a reply, which is 0 unless it is one of the late ones.
@@ -347,18 +371,14 @@ impl Call {
             return 0;
         }
         let delay = network.draw(&late_ns);
-        let (from, to) = self.sender_and_receiver(true);
+        let (from, to) = self.sender_and_receiver(Leg::Reply);
         if network.faults.next_loss(from, to, "delay a reply") { delay } else { 0 }
     }
 
     fn deliver_reply(&self, response: Result<Packet<Vec<u8>>, ServerError>) {
-        let (from, to) = self.sender_and_receiver(true);
+        let (from, to) = self.sender_and_receiver(Leg::Reply);
         if self.wire.network.links.is_cut(from, to) {
-            return self.lose(
-                response.as_ref().ok(),
-                true,
-                "the link was cut while the message was in flight",
-            );
+            return self.lose(response.as_ref().ok(), Leg::Reply, CUT_IN_FLIGHT);
         }
         self.slot.fill(response.map_err(RpcError::Server));
     }
@@ -373,14 +393,17 @@ impl Call {
 
     fn draw_time_to_failure(&self) -> u64 {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(false);
+        let (from, to) = self.sender_and_receiver(Leg::Request);
         let delay = network.links.read(from, to, |link| link.failure_ns.clone());
         network.draw(&delay)
     }
 
     /// Records a lost message. The caller learns later that its call failed.
-    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, is_reply: bool, reason: &str) {
-        let (from, to) = self.sender_and_receiver(is_reply);
+    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, leg: Leg, reason: &str) {
+        let (from, to) = self.sender_and_receiver(leg);
+        let is_reply = leg == Leg::Reply;
+
+        // Record a call with a named method as RpcLost, and any other between servers as Lost.
         if let Some(method) = &self.wire.method {
             let event = Event::RpcLost {
                 from,
@@ -404,6 +427,7 @@ impl Call {
         self.fail();
     }
 
+    /// Lets the caller time out after a random delay.
     fn fail(&self) {
         let delay = self.draw_time_to_failure();
         let slot = self.slot.clone();
@@ -415,11 +439,22 @@ impl Call {
 
 /// Held by the task that serves a request. If the task is dropped before it replies, the call
 /// fails.
-struct ReplyGuard(Option<Rc<Call>>);
+struct ReplyGuard {
+    /// `None` once the reply has been sent.
+    call: Option<Rc<Call>>,
+}
+
+impl ReplyGuard {
+    fn reply(&mut self, response: Result<Packet<Vec<u8>>, ServerError>) {
+        if let Some(call) = self.call.take() {
+            call.reply(response);
+        }
+    }
+}
 
 impl Drop for ReplyGuard {
     fn drop(&mut self) {
-        if let Some(call) = self.0.take() {
+        if let Some(call) = self.call.take() {
             call.fail();
         }
     }

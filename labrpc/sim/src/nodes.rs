@@ -79,16 +79,19 @@ impl Nodes {
 
         let previous = self.states.borrow_mut().remove(&node);
         let (number, traced_number, disk) = match previous {
-            Some(old) => {
+            Some(previous) => {
                 // The trace does not count an incarnation that recorded nothing.
-                let traced_number = old.traced_number + u32::from(old.recorder.last().is_some());
-                (old.incarnation.number + 1, traced_number, old.disk)
+                let mut traced_number = previous.traced_number;
+                if previous.recorder.last().is_some() {
+                    traced_number += 1;
+                }
+                (previous.incarnation.number + 1, traced_number, previous.disk)
             }
             None => (1, 1, self.new_disk(node)),
         };
 
         let incarnation = Incarnation::new(node, number);
-        let [key, _] = incarnation.stream_keys(self.seed);
+        let [host_key, _] = incarnation.stream_keys(self.seed);
         let recorder = Recorder::new(self.trace.clone(), node, traced_number);
         let clock = self.clock.clone();
         let executor = self.executor.clone();
@@ -107,7 +110,7 @@ impl Nodes {
             runtime,
             recorder,
             disk: Rc::new(DiskHandle { disk, incarnation }),
-            rng: RefCell::new(Stream::from_key(key)),
+            rng: RefCell::new(Stream::from_key(host_key)),
             draws: Cell::new(0),
             seed: self.seed,
             equal_draws: self.equal_draws,
@@ -140,6 +143,7 @@ impl Nodes {
         let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) else {
             return;
         };
+
         state.incarnation.end();
         let last = state.recorder.last();
         state.recorder.close();
@@ -147,13 +151,16 @@ impl Nodes {
         let disk = state.disk.clone();
         self.has_dead_tasks.set(true);
         self.executor.resume(node);
-        // A handler's destructor may access a node.
+
+        // Drop the handlers. Release the states first, because a destructor may access a node.
         drop(states);
         if turn::current_node() == Some(node) {
+            // The node's own code caused the crash. Silence the rest of its turn.
             printed::end_line();
             turn::set_down(true);
         }
         self.drop_while_down(|| drop(handlers));
+
         disk.crash();
         if let Some(server_id) = node.server() {
             // The crash happens after everything that the incarnation recorded, so its cause is the

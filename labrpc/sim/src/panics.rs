@@ -5,6 +5,7 @@ use crate::location::{find_location, is_user_file, without_root};
 use crate::outcome::Abort;
 use labrpc::schema::Node;
 use labrpc::{NotImplemented, STILL_BORROWED, panic_message, with_handled};
+use std::any::Any;
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
@@ -53,35 +54,43 @@ impl Panic {
 /// Runs `f` and catches any panic.
 pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let previous = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            if !CATCHING.get() {
-                return previous(info);
-            }
-            LAST_PANIC.set(Some(Panic::capture(info)));
-        }));
-    });
+    HOOK.call_once(install_hook);
+
     let was_catching = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(f));
     CATCHING.set(was_catching);
+
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
-        Err(payload) => {
-            let panic = LAST_PANIC.take().unwrap_or_else(|| Panic {
-                message: panic_message(&*payload).to_owned(),
-                place: String::new(),
-                backtrace: None,
-            });
-            CaughtPanic::Panic(match panic.message.strip_suffix(STILL_BORROWED) {
-                // Blame the code that holds the borrow, not the code that failed to borrow.
-                Some(location) => Panic {
-                    message: STILL_BORROWED[2..].to_owned(),
-                    place: without_root(location).to_owned(),
-                    backtrace: None,
-                },
-                None => Panic { message: with_handled(&panic.message), ..panic },
-            })
-        }
+        Err(payload) => CaughtPanic::Panic(describe(&*payload)),
     })
+}
+
+/// Stores the panics that [`catch`] is waiting for, and passes all others to the previous hook.
+fn install_hook() {
+    let previous = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if CATCHING.get() {
+            LAST_PANIC.set(Some(Panic::capture(info)));
+        } else {
+            previous(info);
+        }
+    }));
+}
+
+/// Returns the panic that was just caught, with the place and the message that the user should see.
+fn describe(payload: &(dyn Any + Send)) -> Panic {
+    // The hook has not run if the code called `resume_unwind`.
+    let panic = LAST_PANIC.take().unwrap_or_else(|| Panic {
+        message: panic_message(payload).to_owned(),
+        place: String::new(),
+        backtrace: None,
+    });
+
+    // For a `SharedCell`, blame the code that holds the borrow, not the code that failed to borrow.
+    if let Some(location) = panic.message.strip_suffix(STILL_BORROWED) {
+        let message = STILL_BORROWED.trim_start_matches(": ").to_owned();
+        return Panic { message, place: without_root(location).to_owned(), backtrace: None };
+    }
+    Panic { message: with_handled(&panic.message), ..panic }
 }

@@ -144,14 +144,17 @@ impl FaultCounter {
 
     /// Counts a fault. Returns its number, or `None` if the plan leaves it out.
     pub(crate) fn next_fault(&self, group: Option<Group>) -> Option<u64> {
+        // A call of the same group at the same instant continues the last fault.
         let group = group.map(|group| (group, self.clock.now()));
         if group.is_none() || self.last_group.get() != group {
             self.fault_count.set(self.fault_count.get() + 1);
         }
         self.last_group.set(group);
+
         let number = self.fault_count.get();
-        let is_included = self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
-        (is_included && !self.has_ended.get()).then_some(number)
+        let is_included = !self.has_ended.get()
+            && self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
+        if is_included { Some(number) } else { None }
     }
 
     /// Records a fault that had an effect, as `verb what`. Further calls with the same number

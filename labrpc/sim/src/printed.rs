@@ -37,55 +37,61 @@ pub(crate) fn start_capture(recorder: Option<Recorder>) {
 
 /// Ends a line that was left incomplete in this turn.
 pub(crate) fn end_line() {
-    let is_open = || {
-        PRINTER.with_borrow(|printer| {
-            printer.as_ref().is_some_and(|printer| !printer.partial_line.is_empty())
-        })
-    };
-    if is_open() {
+    let has_partial_line = PRINTER.with_borrow(|printer| {
+        printer.as_ref().is_some_and(|printer| !printer.partial_line.is_empty())
+    });
+    if has_partial_line {
         capture(format_args!("\n"));
     }
 }
 
-/// Captures printed text if this thread is running a simulation.
+/// Captures printed text if this thread is running a simulation. Returns false if it is not.
 fn capture(text: Arguments<'_>) -> bool {
-    let is_recording = |printer: &Printer| {
-        printer.recorder.is_some() && printer.lines <= MAX_LINES && !turn::is_down()
-    };
-    match PRINTER.with_borrow(|printer| printer.as_ref().map(is_recording)) {
-        None => return false,
-        // Skip formatting, which is the most expensive step.
-        Some(false) => return true,
-        Some(true) => {}
+    let is_recording = PRINTER.with_borrow(|printer| printer.as_ref().map(Printer::is_recording));
+    let Some(is_recording) = is_recording else { return false };
+    // Discard the text without formatting it, which is the most expensive step.
+    if !is_recording {
+        return true;
     }
-    // Formatting the text may itself print something.
+
+    // Format the text before borrowing the printer, because formatting may itself print something.
     let text = text.to_string();
     PRINTER.with_borrow_mut(|printer| {
         let Some(printer) = printer else { return false };
-        for part in text.split_inclusive('\n') {
-            let capacity = MAX_LINE_CHARS.saturating_sub(printer.partial_line.chars().count());
-            printer.partial_line.extend(part.trim_end_matches('\n').chars().take(capacity));
-            if part.ends_with('\n') {
-                let line = std::mem::take(&mut printer.partial_line);
-                printer.record(line);
-            }
-        }
+        printer.push(&text);
         true
     })
 }
 
 impl Printer {
-    fn record(&mut self, line: String) {
-        self.lines += 1;
-        let line = match self.lines {
-            ..=MAX_LINES => line,
-            _ if self.lines == MAX_LINES + 1 => {
-                format!(
-                    "(more than {MAX_LINES} lines: the remaining output of this run is omitted)"
-                )
+    fn is_recording(&self) -> bool {
+        self.recorder.is_some() && self.lines <= MAX_LINES && !turn::is_down()
+    }
+
+    /// Appends text to the current line, and records each line that it completes.
+    fn push(&mut self, text: &str) {
+        for part in text.split_inclusive('\n') {
+            let capacity = MAX_LINE_CHARS.saturating_sub(self.partial_line.chars().count());
+            self.partial_line.extend(part.trim_end_matches('\n').chars().take(capacity));
+            if part.ends_with('\n') {
+                let line = std::mem::take(&mut self.partial_line);
+                self.record(line);
             }
-            _ => return,
-        };
+        }
+    }
+
+    /// Records a line. The first one over the limit is replaced by a notice, and later ones are
+    /// dropped.
+    fn record(&mut self, mut line: String) {
+        self.lines += 1;
+        if self.lines > MAX_LINES + 1 {
+            return;
+        }
+        if self.lines > MAX_LINES {
+            line = format!(
+                "(more than {MAX_LINES} lines: the remaining output of this run is omitted)"
+            );
+        }
         if let Some(recorder) = &self.recorder {
             let node = turn::current_node().unwrap_or(Node::Run);
             recorder.record(Event::Printed { by: node, line }, None, None);

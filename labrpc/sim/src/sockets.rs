@@ -10,6 +10,7 @@ use crate::incarnation::Incarnation;
 use crate::intercept::{Handling, Message, MessageType};
 use crate::link::MS;
 use crate::network::Network;
+use labrpc::schema::Node;
 use real_tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -24,6 +25,28 @@ const RETRANSMISSION_NS: std::ops::RangeInclusive<u64> = 200 * MS..=120_000 * MS
 const WINDOW_BYTES: usize = 256 << 10;
 /// How many of 1,000 segments a test may intercept. Each can break or stall a whole connection.
 const INTERCEPTED_PER_MILLE: u16 = 30;
+/// The timeout is not doubled more often than this, because it has reached its maximum by then.
+const MAX_DOUBLINGS: u32 = 10;
+/// Segments are lost this many times less often than the link's requests.
+const LOSS_DIVISOR: u16 = 4;
+/// How many of 1,000 crashes kill only the process, and not its machine.
+const PROCESS_CRASHES_PER_MILLE: u16 = 500;
+
+/// One end of a connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Caller,
+    Server,
+}
+
+impl Side {
+    fn other(self) -> Side {
+        match self {
+            Side::Caller => Side::Server,
+            Side::Server => Side::Caller,
+        }
+    }
+}
 
 struct Segment {
     arrival_ns: u64,
@@ -36,10 +59,12 @@ struct Segment {
 struct Direction {
     in_flight: RefCell<VecDeque<Segment>>,
     received: RefCell<VecDeque<u8>>,
+    /// The bytes that have been written but not read, whether they have arrived or not.
     unread_bytes: Cell<usize>,
-    /// How often the first segment in flight has been sent in vain.
+    /// How often the first segment in flight has been lost.
     retries: Cell<u32>,
     is_write_closed: Cell<bool>,
+    /// Whether the end of the stream has arrived.
     is_at_end: Cell<bool>,
     /// Whether the receiving end has been dropped or reset.
     is_broken: Cell<bool>,
@@ -55,16 +80,16 @@ struct Connection {
     directions: [Direction; 2],
 }
 
-/// One end of a connection.
+/// What a program holds of a connection.
 pub(crate) struct Socket {
     connection: Rc<Connection>,
-    side: usize,
+    side: Side,
 }
 
 /// Returns the caller's and the server's end of a new connection.
 pub(crate) fn pair(network: Rc<Network>, endpoints: [Incarnation; 2]) -> [Socket; 2] {
     let connection = Rc::new(Connection { network, endpoints, directions: Default::default() });
-    [0, 1].map(|side| Socket { connection: connection.clone(), side })
+    [Side::Caller, Side::Server].map(|side| Socket { connection: connection.clone(), side })
 }
 
 fn wake(waker: &RefCell<Option<Waker>>) {
@@ -79,87 +104,114 @@ impl Network {
         if incarnation.is_alive() {
             return false;
         }
-        let closes_sockets = incarnation.closes_sockets.get().unwrap_or_else(|| self.chance(500));
+        let closes_sockets = incarnation
+            .closes_sockets
+            .get()
+            .unwrap_or_else(|| self.chance(PROCESS_CRASHES_PER_MILLE));
         incarnation.closes_sockets.set(Some(closes_sockets));
         !closes_sockets && !self.nodes.is_up(incarnation.node)
     }
 }
 
 impl Connection {
-    fn send(self: &Rc<Self>, side: usize, bytes: Vec<u8>) {
-        let Connection { network, endpoints, directions } = &**self;
-        let delay_ns = network
-            .links
-            .read(endpoints[side].node, endpoints[1 - side].node, |link| link.delay_ns.clone());
-        let delay_ns = network.delay(&delay_ns);
-        network.count(bytes.len(), (side == 0).then_some((endpoints[side].node, "tcp")));
-        let mut in_flight = directions[side].in_flight.borrow_mut();
+    fn endpoint(&self, side: Side) -> &Incarnation {
+        &self.endpoints[side as usize]
+    }
+
+    /// Returns the direction in which this side sends.
+    fn sent_by(&self, side: Side) -> &Direction {
+        &self.directions[side as usize]
+    }
+
+    /// Returns the sender and the receiver of what this side sends.
+    fn link(&self, side: Side) -> (Node, Node) {
+        (self.endpoint(side).node, self.endpoint(side.other()).node)
+    }
+
+    fn send(self: &Rc<Self>, side: Side, bytes: Vec<u8>) {
+        let network = &self.network;
+        let (from, to) = self.link(side);
+        let delay_range = network.links.read(from, to, |link| link.delay_ns.clone());
+        let delay_ns = network.delay(&delay_range);
+        let requester = if side == Side::Caller { Some((from, "tcp")) } else { None };
+        network.count(bytes.len(), requester);
+
+        // Only the first segment in flight has a delivery scheduled. That one schedules the next.
+        let mut in_flight = self.sent_by(side).in_flight.borrow_mut();
         in_flight.push_back(Segment { arrival_ns: network.clock.now() + delay_ns, bytes });
         if in_flight.len() == 1 {
             self.deliver_after(side, delay_ns);
         }
     }
 
-    fn deliver_after(self: &Rc<Self>, side: usize, delay_ns: u64) {
+    fn deliver_after(self: &Rc<Self>, side: Side, delay_ns: u64) {
         let connection = self.clone();
         self.network.schedule(delay_ns, move || connection.deliver(side));
     }
 
     /// Delivers the segments that are due, and schedules the next call if any are left.
-    fn deliver(self: &Rc<Self>, side: usize) {
-        let Connection { network, endpoints, directions } = &**self;
-        let direction = &directions[side];
-        let from = endpoints[side].node;
-        let to = endpoints[1 - side].node;
+    fn deliver(self: &Rc<Self>, side: Side) {
+        let direction = self.sent_by(side);
+        let retries = direction.retries.get();
 
         // A machine that has died retransmits nothing.
-        if direction.retries.get() > 0 && endpoints[side].closes_sockets.get() == Some(false) {
+        if retries > 0 && self.endpoint(side).closes_sockets.get() == Some(false) {
             return;
         }
 
         // A lost segment is retransmitted, with a timeout that doubles each time.
-        let loss = network.links.read(from, to, |link| link.lose_requests);
-        if network.links.is_cut(from, to)
-            || network.is_silent(&endpoints[1 - side])
-            || (network.chance(loss / 4) && network.faults.next_loss(from, to, "lose a segment"))
-        {
-            let retries = direction.retries.replace(direction.retries.get() + 1);
-            let timeout_ns =
-                (RETRANSMISSION_NS.start() << retries.min(10)).min(*RETRANSMISSION_NS.end());
-            return self.deliver_after(side, timeout_ns);
+        if self.loses_segment(side) {
+            direction.retries.set(retries + 1);
+            let timeout_ns = RETRANSMISSION_NS.start() << retries.min(MAX_DOUBLINGS);
+            return self.deliver_after(side, timeout_ns.min(*RETRANSMISSION_NS.end()));
         }
         direction.retries.set(0);
 
+        // A receiver whose socket is gone answers with a reset.
         if direction.is_broken.get() {
             return self.reset();
         }
-        if network.chance(INTERCEPTED_PER_MILLE) {
-            let kind = MessageType { service: "tcp", method: 0, is_reply: side == 1 };
-            let message = Message { from, to, kind, answers_held: false };
-            let handling =
-                network.interceptor.borrow_mut().as_mut().and_then(|intercept| intercept(&message));
-            match handling {
-                Some(Handling::Lose)
-                    if network.faults.next_loss(from, to, "reset a connection") =>
-                {
-                    return self.reset();
-                }
-                Some(Handling::Hold(latch))
-                    if network.faults.next_loss(from, to, "stall a connection") =>
-                {
-                    let connection = self.clone();
-                    return latch.hold(move || connection.deliver_after(side, 0));
-                }
-                _ => {}
-            }
-        }
 
-        self.receive_due_segments(side);
+        // The test may reset or stall the connection, unless the plan skips that.
+        let (from, to) = self.link(side);
+        let faults = &self.network.faults;
+        match self.intercept(side) {
+            Some(Handling::Lose) if faults.next_loss(from, to, "reset a connection") => {
+                self.reset()
+            }
+            Some(Handling::Hold(latch)) if faults.next_loss(from, to, "stall a connection") => {
+                let connection = self.clone();
+                latch.hold(move || connection.deliver_after(side, 0));
+            }
+            _ => self.receive_due_segments(side),
+        }
+    }
+
+    /// Decides whether this side's next segment is lost.
+    fn loses_segment(&self, side: Side) -> bool {
+        let network = &self.network;
+        let (from, to) = self.link(side);
+        if network.links.is_cut(from, to) || network.is_silent(self.endpoint(side.other())) {
+            return true;
+        }
+        let per_mille = network.links.read(from, to, |link| link.lose_requests) / LOSS_DIVISOR;
+        network.chance(per_mille) && network.faults.next_loss(from, to, "lose a segment")
+    }
+
+    /// Now and then, asks the test what to do with this side's next segment.
+    fn intercept(&self, side: Side) -> Option<Handling> {
+        if !self.network.chance(INTERCEPTED_PER_MILLE) {
+            return None;
+        }
+        let (from, to) = self.link(side);
+        let kind = MessageType { service: "tcp", method: 0, is_reply: side == Side::Server };
+        let mut interceptor = self.network.interceptor.borrow_mut();
+        interceptor.as_mut()?(&Message { from, to, kind, answers_held: false })
     }
 
     /// Passes the segments that have arrived to the reader.
-    fn receive_due_segments(self: &Rc<Self>, side: usize) {
-        let direction = &self.directions[side];
+    fn receive_due_segments(self: &Rc<Self>, side: Side) {
+        let direction = self.sent_by(side);
         let mut in_flight = direction.in_flight.borrow_mut();
         let now = self.network.clock.now();
         while let Some(segment) = in_flight.front() {
@@ -177,10 +229,8 @@ impl Connection {
     /// Breaks the connection, once what is on its way from a closed end has had time to arrive.
     fn reset(self: &Rc<Self>) {
         let connection = self.clone();
-        let delay_ns =
-            self.network
-                .links
-                .read(self.endpoints[0].node, self.endpoints[1].node, |link| *link.delay_ns.end());
+        let (from, to) = self.link(Side::Caller);
+        let delay_ns = self.network.links.read(from, to, |link| *link.delay_ns.end());
         self.network.schedule(delay_ns, move || {
             for direction in &connection.directions {
                 direction.is_broken.set(true);
@@ -192,8 +242,11 @@ impl Connection {
 }
 
 impl Socket {
+    /// Sends the end of the stream, unless it has been sent already.
     fn close(&self) {
-        if !self.connection.directions[self.side].is_write_closed.replace(true) {
+        let outgoing = self.connection.sent_by(self.side);
+        if !outgoing.is_write_closed.get() {
+            outgoing.is_write_closed.set(true);
             self.connection.send(self.side, Vec::new());
         }
     }
@@ -201,9 +254,9 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        let Connection { network, endpoints, directions } = &*self.connection;
-        directions[1 - self.side].is_broken.set(true);
-        if !network.is_silent(&endpoints[self.side]) {
+        let connection = &self.connection;
+        connection.sent_by(self.side.other()).is_broken.set(true);
+        if !connection.network.is_silent(connection.endpoint(self.side)) {
             self.close();
         }
     }
@@ -215,7 +268,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let direction = &self.connection.directions[1 - self.side];
+        let direction = self.connection.sent_by(self.side.other());
         let mut received = direction.received.borrow_mut();
         if received.is_empty() && !direction.is_at_end.get() {
             if direction.is_broken.get() {
@@ -224,8 +277,10 @@ impl AsyncRead for Socket {
             register(&direction.reader, context);
             return Poll::Pending;
         }
-        let length = received.as_slices().0.len().min(buffer.remaining());
-        buffer.put_slice(&received.as_slices().0[..length]);
+
+        let (contiguous, _) = received.as_slices();
+        let length = contiguous.len().min(buffer.remaining());
+        buffer.put_slice(&contiguous[..length]);
         received.drain(..length);
         direction.unread_bytes.set(direction.unread_bytes.get() - length);
         wake(&direction.writer);
@@ -239,12 +294,14 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let Connection { endpoints, directions, .. } = &*self.connection;
-        let direction = &directions[self.side];
-        let is_reset = directions[1 - self.side].is_broken.get();
-        if is_reset || direction.is_write_closed.get() || !endpoints[self.side].is_alive() {
+        let direction = self.connection.sent_by(self.side);
+        let is_reset = self.connection.sent_by(self.side.other()).is_broken.get();
+        let is_alive = self.connection.endpoint(self.side).is_alive();
+        if is_reset || direction.is_write_closed.get() || !is_alive {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
+
+        // Send as much as fits in the window, or wait for the reader if it is full.
         let length = bytes.len().min(WINDOW_BYTES - direction.unread_bytes.get());
         if length > 0 {
             direction.unread_bytes.set(direction.unread_bytes.get() + length);

@@ -23,7 +23,12 @@ use tokio::sync::mpsc;
 const START_SECONDS: u64 = 1_767_225_600;
 /// Linux's `TCP_TIMEOUT_INIT`, after which a connection request is sent again.
 const SYN_TIMEOUT_NS: u64 = 1_000 * MS;
+/// How many of 1,000 jobs on another thread are slow, and the longest time that each kind takes.
+const SLOW_JOBS_PER_MILLE: u16 = 100;
+const MAX_SLOW_JOB_NS: u64 = 100 * MS;
+const MAX_JOB_NS: u64 = MS;
 
+/// Passes new connections to a listener, each with its caller's address.
 type Backlog = mpsc::UnboundedSender<(Box<dyn Stream>, SocketAddr)>;
 
 #[derive(Default)]
@@ -82,6 +87,7 @@ impl SimulatedSystem {
         loop {
             let to = self.listener(address).map_or(Node::Run, |(server, _)| server.node);
             let delay_ns = network.links.read(caller, to, |link| link.delay_ns.clone());
+            // Wait for a round trip.
             self.wait(2 * network.delay(&delay_ns)).await;
             if !self.is_unreachable(caller, address) {
                 return;
@@ -148,11 +154,9 @@ impl System for SimulatedSystem {
     }
 
     fn wait_for_thread(&self) -> LocalBoxFuture<'static, ()> {
-        let max_ns = if self.network.chance(100) { 100 * MS } else { MS };
-        Box::pin(
-            self.network
-                .clock
-                .sleep_until(self.network.clock.now() + self.network.delay(&(1..=max_ns))),
-        )
+        let network = &self.network;
+        let max_ns = if network.chance(SLOW_JOBS_PER_MILLE) { MAX_SLOW_JOB_NS } else { MAX_JOB_NS };
+        let duration_ns = network.delay(&(1..=max_ns));
+        Box::pin(network.clock.sleep_until(network.clock.now() + duration_ns))
     }
 }

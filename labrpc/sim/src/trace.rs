@@ -89,7 +89,11 @@ impl Sink for Trace {
         if let Some(clocks) = &self.clocks {
             record.clock = Some(clocks.borrow_mut().tick(record.at, record.cause));
         }
-        self.stopped.set(self.watchers.borrow_mut().iter_mut().any(|watcher| watcher(&record)));
+
+        // Show the record to the watchers in order, until one of them stops the run.
+        let should_stop = self.watchers.borrow_mut().iter_mut().any(|watcher| watcher(&record));
+        self.stopped.set(should_stop);
+
         let mut records = self.records.borrow_mut();
         if records.len() == SHORT_RUN_RECORDS {
             records.reserve(LONG_RUN_RECORDS);
@@ -102,27 +106,32 @@ impl Sink for Trace {
     }
 }
 
+type VectorClock = SortedMap<Node, u64>;
+
 /// Vector clocks, computed in the simplest way: one clock per record. The judge computes them
 /// differently, so the two implementations cross-check each other.
 #[derive(Default)]
 pub(crate) struct Clocks {
-    latest: SortedMap<Node, SortedMap<Node, u64>>,
-    by_stamp: SortedMap<Node, SortedMap<Stamp, SortedMap<Node, u64>>>,
+    /// The clock of each node's last record.
+    latest: SortedMap<Node, VectorClock>,
+    by_stamp: SortedMap<Node, SortedMap<Stamp, VectorClock>>,
 }
 
 impl Clocks {
     /// Returns the clock of a new record.
     pub(crate) fn tick(&mut self, at: Stamp, cause: Option<Stamp>) -> Vec<(Node, u64)> {
+        // Advance the node's own counter, and merge in the clock of the cause.
         let mut clock = self.latest.remove(&at.node).unwrap_or_default();
         *clock.get_or_insert_with(at.node, || 0) += 1;
-        for (node, count) in cause
-            .and_then(|cause| self.by_stamp.get(&cause.node)?.get(&cause))
-            .into_iter()
-            .flat_map(SortedMap::iter)
+        if let Some(cause) = cause
+            && let Some(cause_clock) = self.by_stamp.get(&cause.node).and_then(|it| it.get(&cause))
         {
-            let entry = clock.get_or_insert_with(*node, || 0);
-            *entry = (*entry).max(*count);
+            for (node, count) in cause_clock.iter() {
+                let entry = clock.get_or_insert_with(*node, || 0);
+                *entry = (*entry).max(*count);
+            }
         }
+
         self.by_stamp.get_or_default(at.node).insert(at, clock.clone());
         let entries = clock.iter().map(|(node, count)| (*node, *count)).collect();
         self.latest.insert(at.node, clock);

@@ -1,4 +1,5 @@
-//! Tracks which node's code is running on this thread, and at what virtual time.
+//! Tracks which node's code is running on this thread, and at what virtual time. A *turn* is one
+//! poll of one task.
 
 use labrpc::schema::Node;
 use std::cell::{Cell, RefCell};
@@ -22,6 +23,7 @@ pub fn count_turns(counter: Option<Arc<AtomicU64>>) {
 
 /// Signals to the monitoring thread that long-running work between two turns is making progress.
 pub fn report_progress() {
+    // Add two, so that the counter stays even.
     count(2);
 }
 

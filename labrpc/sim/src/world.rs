@@ -68,7 +68,11 @@ pub(crate) struct World {
 }
 
 /// The node, what its code did to its thread, and where.
-type MisuseReport = (Node, Misuse, Option<String>);
+struct MisuseReport {
+    node: Node,
+    misuse: Misuse,
+    place: Option<String>,
+}
 
 impl World {
     pub(crate) fn new(seed: u64, options: Options) -> World {
@@ -109,17 +113,23 @@ impl World {
             main.await;
             done_flag.set(true);
         }));
+
         let mut polls = 0;
         let mut next = None;
-        // A task is found at the end of one call and polled at the start of the next, so that it
-        // gets the whole budget.
+        // Each call gets a new cooperative budget. A task is found at the end of one call and
+        // polled at the start of the next, so that it gets the whole budget.
         tokio::world::with_budgets(|| {
-            if let Some(outcome) =
-                next.take().and_then(|running| self.run_task(running, &done, &mut polls))
-            {
-                return Some(outcome);
+            if let Some(running) = next.take() {
+                let outcome = self.run_task(running, &done, &mut polls);
+                if outcome.is_some() {
+                    return outcome;
+                }
             }
-            self.next_task(&mut polls).map(|running| next = Some(running)).err()
+            match self.next_task(&mut polls) {
+                Ok(running) => next = Some(running),
+                Err(outcome) => return Some(outcome),
+            }
+            None
         })
     }
 
@@ -160,35 +170,48 @@ impl World {
             return Some(Outcome::Completed);
         }
         self.nodes.drop_dead_tasks();
+
+        // Too many polls at one instant are a livelock. Go on briefly to see what wakes the tasks.
         *polls += 1;
         if *polls > MAX_POLLS_PER_INSTANT {
             self.executor.capture_wake_up();
         }
-        (*polls > MAX_POLLS_PER_INSTANT + CAPTURED_POLLS).then(|| Outcome::Aborted(self.livelock()))
+        if *polls > MAX_POLLS_PER_INSTANT + CAPTURED_POLLS {
+            return Some(Outcome::Aborted(self.livelock()));
+        }
+        None
     }
 
+    /// Gives a task one turn. Returns why the run must end, if the task panics or misuses its
+    /// thread.
     fn poll(&self, mut running: RunningTask) -> Option<Abort> {
+        // Make the thread act as the task's node. Only the test itself may block it.
         let owner = running.node;
         let mut cx = Context::from_waker(&running.waker);
         let previous_world = tokio::world::enter(Some(self.nodes.tokio(owner)));
         turn::begin(owner, self.clock.now());
         self.use_wall_clock();
         labrpc_interpose::forbid_blocking(owner != Node::Run);
+
         let result = panics::catch(|| running.future.as_mut().poll(&mut cx));
         // The test may have assigned its turn to another node, whose code then panicked.
         let node = turn::current_node().unwrap_or(owner);
+
+        // Restore the thread.
         labrpc_interpose::forbid_blocking(false);
         printed::end_line();
         turn::end();
         self.use_wall_clock();
         tokio::world::enter(previous_world);
+
+        // Report a misuse first, because it may be the cause of a panic.
         let t_ns = self.clock.now();
-        if let Some((node, misuse, location)) =
-            self.pending_misuse.take().or_else(|| self.take_misuse(node))
-        {
+        let report = self.pending_misuse.take().or_else(|| self.take_misuse(node));
+        if let Some(MisuseReport { node, misuse, place }) = report {
             self.nodes.drop_while_down(|| drop(running));
-            return Some(Abort::Misused { node, t_ns, what: misuse, place: location });
+            return Some(Abort::Misused { node, t_ns, what: misuse, place });
         }
+
         match result {
             Ok(Poll::Pending) => {
                 if let Some(crashed) = self.executor.put_back(running) {
@@ -209,7 +232,10 @@ impl World {
         let was_down = turn::set_down(false);
         self.use_wall_clock();
         labrpc_interpose::forbid_blocking(true);
+
         let result = code();
+
+        // Return the turn to the previous node. Keep the first misuse until the turn ends.
         labrpc_interpose::forbid_blocking(previous != Node::Run);
         printed::end_line();
         tokio::world::enter(previous_world);
@@ -232,10 +258,15 @@ impl World {
     fn take_misuse(&self, node: Node) -> Option<MisuseReport> {
         let refused: &RefusedCall = &self.nodes.refused_call;
         if let Some((misuse, call_site)) = refused.take() {
-            return Some((node, Misuse::Tokio(misuse), Some(file_and_line(call_site))));
+            let place = Some(file_and_line(call_site));
+            return Some(MisuseReport { node, misuse: Misuse::Tokio(misuse), place });
         }
         let (misuse, backtrace) = labrpc_interpose::take_misuse()?;
-        Some((node, Misuse::Thread(misuse), find_location(&backtrace)))
+        Some(MisuseReport {
+            node,
+            misuse: Misuse::Thread(misuse),
+            place: find_location(&backtrace),
+        })
     }
 
     /// Breaks the reference cycles between tasks, handlers and the network.

@@ -83,6 +83,15 @@ struct Inner {
     _lock: File,
 }
 
+/// A request to drop old records, which waits until the later ones are durable.
+#[derive(Clone, Copy, Debug)]
+struct Truncation {
+    /// The records with lower numbers are dropped.
+    first_kept: u64,
+    /// The last record that must be durable first.
+    after_durable: u64,
+}
+
 #[derive(Debug)]
 struct State {
     file: Arc<File>,
@@ -96,8 +105,8 @@ struct State {
     end: u64,
     /// Total size of the records without their frames.
     size: u64,
-    /// Records numbered below the first value are dropped once `durable` reaches the second.
-    pending_truncation: Option<(u64, u64)>,
+    pending_truncation: Option<Truncation>,
+    /// The kind and the message of the first failure.
     error: Option<(io::ErrorKind, String)>,
     buffer: Vec<u8>,
 }
@@ -118,6 +127,7 @@ impl FileDisk {
             sync_directory(parent.unwrap_or(Path::new(".")))
                 .map_err(io_context("sync the parent of", &dir))?;
         }
+
         let lock = acquire_lock(&dir)?;
         let counter_path = dir.join("incarnation");
         let previous = read_counter(&counter_path)?;
@@ -126,6 +136,7 @@ impl FileDisk {
             let problem = "it does not exist, but the journal is not empty".to_owned();
             return Err(OpenError::Damaged { file: counter_path, offset: 0, what: problem });
         }
+
         let incarnation = previous.unwrap_or(0) + 1;
         replace(&dir, "incarnation", &[format!("{incarnation}\n").as_bytes()])
             .map_err(io_context("write", &counter_path))?;
@@ -184,6 +195,7 @@ fn open_journal(dir: &Path, must_exist: bool) -> Result<State, OpenError> {
         replace(dir, "journal", &[&journal::encode_header(1)])
             .map_err(io_context("write", &path))?;
     }
+
     let bytes = fs::read(&path).map_err(io_context("read", &path))?;
     let scan = journal::scan(&bytes)
         .map_err(|Damage { offset, problem }| damage_error(offset, problem))?;
@@ -195,6 +207,7 @@ fn open_journal(dir: &Path, must_exist: bool) -> Result<State, OpenError> {
         truncated.map_err(io_context("truncate", &path))?;
     }
     file.sync_all().map_err(io_context("sync", &path))?;
+
     let last = scan.first - 1 + scan.positions.len() as u64;
     Ok(State {
         file: Arc::new(file),
@@ -247,33 +260,39 @@ impl State {
     }
 
     fn failure(&self) -> io::Result<()> {
-        self.error
-            .as_ref()
-            .map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
+        match &self.error {
+            Some((kind, message)) => Err(io::Error::new(*kind, message.clone())),
+            None => Ok(()),
+        }
     }
 
     /// Drops old records, if that is due, by rewriting the journal without them.
     fn compact(&mut self, dir: &Path) -> io::Result<()> {
-        let Some((first_kept, _)) =
-            self.pending_truncation.take_if(|(_, durable_at)| *durable_at <= self.last_durable)
-        else {
+        let Some(Truncation { first_kept, after_durable }) = self.pending_truncation else {
             return Ok(());
         };
+        if self.last_durable < after_durable {
+            return Ok(());
+        }
+        self.pending_truncation = None;
         let drop_count = self.positions.partition_point(|position| position.number < first_kept);
         if drop_count == 0 {
             return Ok(());
         }
-        let from = self.positions.get(drop_count).map_or(self.end, |position| position.offset);
+
+        // Copy the remaining frames to a new journal.
+        let (first, from) = match self.positions.get(drop_count) {
+            Some(position) => (position.number, position.offset),
+            None => (self.last_written + 1, self.end),
+        };
         let mut file = self.file.as_ref();
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self
-            .positions
-            .get(drop_count)
-            .map_or(self.last_written + 1, |position| position.number);
         replace(dir, "journal", &[&journal::encode_header(first), &rest])?;
         self.file = Arc::new(open_for_append(&dir.join("journal"))?);
+
+        // Update the positions, because the frames have moved to the front.
         for position in self.positions.drain(..drop_count) {
             self.size -= u64::from(position.length);
         }
@@ -311,11 +330,11 @@ impl Disk for FileDisk {
             inner.state.borrow().failure()?;
             let sync_result = tokio::task::spawn_blocking(move || file.sync_data()).await;
             let state = &mut *inner.state.borrow_mut();
-            let result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
-            let result = result.and_then(|()| {
+            let mut result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
+            if result.is_ok() {
                 state.last_durable = state.last_durable.max(up_to);
-                state.compact(&inner.dir)
-            });
+                result = state.compact(&inner.dir);
+            }
             if let Err(error) = &result {
                 state.fail(error);
             }
@@ -328,17 +347,19 @@ impl Disk for FileDisk {
         let state = self.inner.state.borrow();
         state.failure()?;
         let bytes = fs::read(self.inner.dir.join("journal"))?;
-        let read_record = |position: &RecordPosition| {
+        let mut records = Vec::new();
+        for position in &state.positions {
             let start = position.offset as usize + journal::FRAME_HEADER_BYTES;
             let record = bytes.get(start..start + position.length as usize);
-            Ok((position.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
-        };
-        state.positions.iter().map(read_record).collect()
+            records.push((position.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()));
+        }
+        Ok(records)
     }
 
     fn forget_before(&self, number: u64) {
         let mut state = self.inner.state.borrow_mut();
-        state.pending_truncation = Some((number, state.last_written));
+        state.pending_truncation =
+            Some(Truncation { first_kept: number, after_durable: state.last_written });
     }
 
     fn size(&self) -> u64 {

@@ -17,6 +17,18 @@ const MAGIC: [u8; 8] = *b"raftlab1";
 pub(super) const HEADER_BYTES: usize = 24;
 /// Size of a frame without its record.
 pub(super) const FRAME_HEADER_BYTES: usize = 28;
+/// Offsets of the fields in a frame. The length comes first.
+const NUMBER_OFFSET: usize = 4;
+const DURABLE_OFFSET: usize = 12;
+const CHECKSUM_OFFSET: usize = 20;
+
+/// The fields of a frame.
+struct Frame {
+    length: u32,
+    number: u64,
+    /// The highest record number that was durable when the frame was written.
+    durable: u64,
+}
 
 /// The position of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,60 +93,72 @@ fn read_u64(bytes: &[u8], offset: usize) -> Option<u64> {
     Some(u64::from_le_bytes(bytes.get(offset..offset + 8)?.try_into().ok()?))
 }
 
-/// Returns the frame at `offset` if it is complete: its number, the durable number that it
-/// contains, and its record's length.
+/// Returns the frame at `offset` if it is complete. The checksum is slow, so it is only computed
+/// for a frame that `is_wanted` accepts.
 fn complete_frame(
     bytes: &[u8],
     offset: usize,
-    is_plausible: impl Fn(u64, u64) -> bool,
-) -> Option<(u64, u64, u32)> {
+    is_wanted: impl Fn(&Frame) -> bool,
+) -> Option<Frame> {
     let bytes = bytes.get(offset..)?;
-    let length = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?);
-    let number = read_u64(bytes, 4)?;
-    let durable = read_u64(bytes, 12)?;
-    let expected_checksum = read_u64(bytes, 20)?;
-    if !is_plausible(number, durable) {
+    let frame = Frame {
+        length: u32::from_le_bytes(*bytes.first_chunk()?),
+        number: read_u64(bytes, NUMBER_OFFSET)?,
+        durable: read_u64(bytes, DURABLE_OFFSET)?,
+    };
+    let expected_checksum = read_u64(bytes, CHECKSUM_OFFSET)?;
+    if !is_wanted(&frame) {
         return None;
     }
-    let record = bytes.get(FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + length as usize)?;
-    (checksum(&bytes[..20], record) == expected_checksum).then_some((number, durable, length))
+    let record = bytes.get(FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + frame.length as usize)?;
+    if checksum(&bytes[..CHECKSUM_OFFSET], record) == expected_checksum {
+        Some(frame)
+    } else {
+        None
+    }
+}
+
+/// Returns the number of the file's first record, or `None` if the header is invalid.
+fn decode_header(bytes: &[u8]) -> Option<u64> {
+    let first = read_u64(bytes, MAGIC.len())?;
+    if first > 0 && bytes.starts_with(&encode_header(first)) { Some(first) } else { None }
 }
 
 /// Finds the records in a file, stopping at a torn tail if a crash left one.
 pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
     // A file is renamed only after its header has been written, so a crash cannot damage the
     // header.
-    let first = read_u64(bytes, 8)
-        .filter(|first| *first > 0 && bytes.get(..HEADER_BYTES) == Some(&encode_header(*first)));
-    let Some(first) = first else {
+    let Some(first) = decode_header(bytes) else {
         return Err(Damage { offset: 0, problem: "its header is damaged".to_owned() });
     };
-    let mut scan = Scan { first, positions: Vec::new(), end: HEADER_BYTES as u64 };
+
+    // Read frames as long as they are complete and numbered consecutively.
+    let mut positions = Vec::new();
     let mut offset = HEADER_BYTES;
     let mut next = first;
-    while let Some((number, _, length)) = complete_frame(bytes, offset, |number, _| number == next)
-    {
-        scan.positions.push(RecordPosition { number, offset: offset as u64, length });
-        offset += FRAME_HEADER_BYTES + length as usize;
+    while let Some(frame) = complete_frame(bytes, offset, |frame| frame.number == next) {
+        positions.push(RecordPosition {
+            number: next,
+            offset: offset as u64,
+            length: frame.length,
+        });
+        offset += FRAME_HEADER_BYTES + frame.length as usize;
         next += 1;
     }
-    scan.end = offset as u64;
-    // Later frames may be complete, because a disk can reorder writes. This counts as damage only
-    // if one of them shows that `next` was durable.
-    let remaining_bytes = (bytes.len() - offset) as u64;
-    let proves_durability = |number: u64, durable: u64| {
-        next < number && number <= next + remaining_bytes && next <= durable
-    };
-    let later =
-        (offset + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, proves_durability));
-    match later {
-        None => Ok(scan),
-        Some((later, ..)) => Err(Damage {
-            offset: offset as u64,
-            problem: format!(
-                "record {next} is damaged, even though it was durable when record {later} was \
+
+    // Search the rest of the file for proof that record `next` was durable. Other complete frames
+    // are not damage, because a disk can reorder writes.
+    let max_number = next + (bytes.len() - offset) as u64;
+    let proves_durability =
+        |frame: &Frame| next < frame.number && frame.number <= max_number && next <= frame.durable;
+    for later_offset in offset + 1..bytes.len() {
+        if let Some(Frame { number, .. }) = complete_frame(bytes, later_offset, proves_durability) {
+            let problem = format!(
+                "record {next} is damaged, even though it was durable when record {number} was \
                  written"
-            ),
-        }),
+            );
+            return Err(Damage { offset: offset as u64, problem });
+        }
     }
+    Ok(Scan { first, positions, end: offset as u64 })
 }

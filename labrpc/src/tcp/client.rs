@@ -27,8 +27,10 @@ use tarpc::client::RpcError;
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest time that a connection waits before it tries to connect again.
 pub const MAX_BACKOFF: Duration = Duration::from_millis(500);
-/// How long a caller must have waited in vain before giving up counts against the socket. Just
-/// below a common timeout.
+/// The backoff is not doubled more often than this, so that the factor cannot overflow.
+const MAX_DOUBLINGS: u32 = 16;
+/// If a call is dropped after this long without any reply on its socket, the socket is abandoned.
+/// Just below a common timeout of callers.
 const MAX_SILENCE: Duration = Duration::from_millis(900);
 
 /// A request was not sent because there is no connection. Wrapped in [`RpcError::Send`].
@@ -170,6 +172,7 @@ where
 
     /// Sends anything that deserializes as a `Packet<Req>`, such as a packet that borrows its body.
     pub(crate) async fn send(&self, request: &impl Serialize) -> Result<Packet<Resp>, RpcError> {
+        // The pending call outlives the future, so that it can be examined after a timeout.
         let mut pending = None;
         let call_future = async {
             let socket = self.socket().await.map_err(|error| RpcError::Send(Box::new(error)))?;
@@ -181,17 +184,22 @@ where
             };
             let call = pending.insert(call);
             let result = call.socket.calls.call(request).await;
+            // Even an error from the server shows that the connection works.
             if let Ok(_) | Err(RpcError::Server(_)) = &result {
                 call.socket.replies.set(call.socket.replies.get() + 1);
                 self.shared.failures.set(0);
             }
             result
         };
+
         let result = timeout(self.shared.options.call_timeout, call_future).await;
-        result.unwrap_or_else(|_| {
-            pending.inspect(PendingCall::abandon_socket_if_silent);
-            Err(RpcError::DeadlineExceeded)
-        })
+        if let Ok(result) = result {
+            return result;
+        }
+        if let Some(call) = pending {
+            call.abandon_socket_if_silent();
+        }
+        Err(RpcError::DeadlineExceeded)
     }
 
     /// Returns the open connection, or opens a new one.
@@ -202,19 +210,22 @@ where
             State::Connecting(attempt) => Some(attempt.clone()),
             State::Idle => None,
         };
-        let attempt = attempt.unwrap_or_else(|| {
-            let connecting = connect(
-                self.shared.address.clone(),
-                self.shared.options.clone(),
-                self.shared.connector.clone(),
-            );
-            let attempt = connecting.boxed_local().shared();
-            self.shared.state.replace(State::Connecting(attempt.clone()));
-            attempt
-        });
+        let attempt = match attempt {
+            Some(attempt) => attempt,
+            None => self.start_attempt(),
+        };
         let outcome = attempt.clone().await;
         self.shared.finish_attempt(&attempt, &outcome);
         outcome
+    }
+
+    /// Starts a connection attempt, and stores it so that other calls can wait for it too.
+    fn start_attempt(&self) -> Attempt<Resp> {
+        let Shared { address, options, connector, state, .. } = &*self.shared;
+        let connecting = connect(address.clone(), options.clone(), connector.clone());
+        let attempt = connecting.boxed_local().shared();
+        state.replace(State::Connecting(attempt.clone()));
+        attempt
     }
 }
 
@@ -226,6 +237,7 @@ impl<Resp> Shared<Resp> {
         if let State::Open(socket) = &*state
             && socket.dispatch.is_finished()
         {
+            // Reconnect at once if the socket ever worked. Otherwise it counts as a failure.
             let next = if socket.replies.get() > 0 {
                 State::Idle
             } else {
@@ -271,7 +283,7 @@ impl<Resp> Shared<Resp> {
 
     /// Counts a failure. The backoff grows with the number of consecutive failures.
     fn back_off(&self, from: Instant, cause: Unreachable) -> State<Resp> {
-        let doublings = self.failures.get().min(16);
+        let doublings = self.failures.get().min(MAX_DOUBLINGS);
         self.failures.set(doublings + 1);
         let until = from + MAX_BACKOFF.min(MIN_BACKOFF * (1 << doublings));
         State::Backoff { until, cause }
@@ -291,6 +303,7 @@ async fn connect<Resp: DeserializeOwned + 'static>(
         timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timeout_error());
     let stream =
         stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
+
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));
     let exchange = calls.clone();
     let dispatch = spawn_local(async move {

@@ -61,9 +61,15 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
     /// Sends a request and waits for its reply.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
         let _permit = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
-        let id = self.next_id.replace(self.next_id.get() + 1);
+
+        // Register the caller, queue the frame, and wake the task that writes it.
+        let id = self.next_id.get();
+        self.next_id.set(id + 1);
         let (caller, reply) = oneshot::channel();
-        self.callers.borrow_mut().as_mut().ok_or(RpcError::Shutdown)?.insert(id, caller);
+        match &mut *self.callers.borrow_mut() {
+            Some(callers) => callers.insert(id, caller),
+            None => return Err(RpcError::Shutdown),
+        };
         let _guard = CallGuard { exchange: self, id };
         encode_frame(
             &ToServer::Call { id, message: request },
@@ -74,7 +80,11 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         if let Some(writer) = self.writer.borrow_mut().take() {
             writer.wake();
         }
-        Ok(reply.await.map_err(|_| RpcError::Shutdown)??)
+
+        match reply.await {
+            Ok(reply) => reply.map_err(RpcError::Server),
+            Err(_) => Err(RpcError::Shutdown),
+        }
     }
 
     /// Writes requests and reads replies until the stream fails.
@@ -87,6 +97,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
     }
 
     fn poll(&self, frames: &mut Frames, cx: &mut Context<'_>) -> Poll<io::Error> {
+        // Pass each reply that has arrived to its caller.
         loop {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
@@ -102,6 +113,8 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
                 Poll::Pending => break,
             }
         }
+
+        // Write the queued requests, until none are left or the socket is full.
         loop {
             match frames.poll_flush_frames(cx) {
                 Poll::Ready(Ok(())) if self.write_buffer.borrow().is_empty() => break,

@@ -87,12 +87,13 @@ impl Frames {
         // Grow to at most twice the bytes received: a declared length is no guarantee that the data
         // will arrive.
         let capacity = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
-        if self.input.len() < capacity
-            || (self.end < MIN_READ_BYTES && self.input.len() > MAX_IDLE_BYTES)
-        {
+        let is_too_small = self.input.len() < capacity;
+        let is_too_large = self.end < MIN_READ_BYTES && self.input.len() > MAX_IDLE_BYTES;
+        if is_too_small || is_too_large {
             self.input.resize(capacity, 0);
             self.input.shrink_to(capacity);
         }
+
         let mut buffer = ReadBuf::new(&mut self.input[self.end..]);
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
         match buffer.filled().len() {
@@ -109,7 +110,8 @@ impl Frames {
         if self.output.is_empty() {
             std::mem::swap(&mut self.output, frames);
         } else {
-            self.output.drain(..std::mem::take(&mut self.written));
+            self.output.drain(..self.written);
+            self.written = 0;
             self.output.append(frames);
             frames.shrink_to(MAX_IDLE_BYTES);
         }
@@ -150,12 +152,16 @@ pub(super) enum EncodeError {
     LengthOverflow,
 }
 
-/// Appends to a buffer up to this length, so that an oversized message is not encoded in full.
-struct LimitedWriter<'a>(&'a mut Vec<u8>, usize);
+/// Appends to a buffer until it exceeds `max_length`, so that an oversized message is not encoded
+/// in full.
+struct LimitedWriter<'a> {
+    buffer: &'a mut Vec<u8>,
+    max_length: usize,
+}
 
 impl io::Write for LimitedWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.0.len() > self.1 { Ok(0) } else { self.0.write(bytes) }
+        if self.buffer.len() > self.max_length { Ok(0) } else { self.buffer.write(bytes) }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -169,19 +175,25 @@ pub(super) fn encode_frame<T: Serialize>(
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
+    // Serialize the message after a placeholder for its length.
     let start = out.len();
     out.extend_from_slice(&[0; HEADER_BYTES]);
     let max_length = out.len().saturating_add(limit);
-    let serialized = postcard::to_io(message, LimitedWriter(out, max_length)).map(drop);
+    let serialized = postcard::to_io(message, LimitedWriter { buffer: out, max_length }).map(drop);
+
+    // Check the length first, because exceeding it also makes serialization fail.
     let length = out.len() - start - HEADER_BYTES;
-    let header = match serialized {
-        _ if length > limit => Err(EncodeError::TooLarge { limit }),
-        Err(error) => Err(error.into()),
-        Ok(()) => u32::try_from(length).map_err(|_| EncodeError::LengthOverflow),
+    let error = match (serialized, u32::try_from(length)) {
+        _ if length > limit => EncodeError::TooLarge { limit },
+        (Err(error), _) => error.into(),
+        (Ok(()), Err(_)) => EncodeError::LengthOverflow,
+        (Ok(()), Ok(length)) => {
+            out[start..start + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+            return Ok(());
+        }
     };
-    let header = header.inspect_err(|_| out.truncate(start))?;
-    out[start..start + HEADER_BYTES].copy_from_slice(&header.to_be_bytes());
-    Ok(())
+    out.truncate(start);
+    Err(error)
 }
 
 fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

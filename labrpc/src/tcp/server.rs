@@ -23,7 +23,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tarpc::ServerError;
 use tarpc::server::Serve;
@@ -158,7 +158,7 @@ pub fn serve_streams(
     listener: Listener,
     serve: impl Fn(Box<dyn Stream>, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>> + 'static,
 ) -> Server {
-    let Some(system) = system::simulated().filter(|_| listener.socket.is_none()) else {
+    let (None, Some(system)) = (&listener.socket, system::simulated()) else {
         return serve_sockets(listener, move |socket, peer| serve(Box::new(socket), peer));
     };
     let mut arrivals =
@@ -180,7 +180,9 @@ pub fn serve_sockets(
 ) -> Server {
     let socket = listener.socket.expect("a simulation has only streams");
     let accept_next = async move || {
-        socket.accept().await.and_then(|(socket, peer)| configure(&socket).map(|()| (socket, peer)))
+        let (socket, peer) = socket.accept().await?;
+        configure(&socket)?;
+        Ok((socket, peer))
     };
     start(listener.address, accept_next, serve)
 }
@@ -263,15 +265,10 @@ where
 {
     let mut frames = Frames::new(stream, max_frame_bytes);
     let mut handlers = FuturesUnordered::new();
-    let mut replies = Vec::new();
-    // Not cancelled when the replies are sent early, so that most delayed replies need no timer of
-    // their own.
-    let mut delay: Option<Pin<Box<Sleep>>> = None;
-    let mut pause: Option<Pin<Box<Sleep>>> = None;
-    let max_unwritten = max_frame_bytes.min(MAX_UNWRITTEN_BYTES);
+    let mut outbox = Outbox::new(max_frame_bytes);
     let result = poll_fn(|cx| {
-        // Backpressure: stop serving a peer that is not reading its replies.
-        while frames.unwritten() <= max_unwritten {
+        // Start a handler for each request, unless the peer is not reading its replies.
+        while frames.unwritten() <= outbox.max_unwritten {
             match frames.poll_message(cx) {
                 Poll::Ready(Ok(ToServer::Call { id, message })) => {
                     // Boxed, because `push` copies its argument several times.
@@ -282,48 +279,103 @@ where
                 Poll::Pending => break,
             }
         }
-        let mut is_due = false;
-        while frames.unwritten() + replies.len() <= max_unwritten
-            && let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx)
-        {
-            is_due |= !matches!(response, Ok((_, true)));
-            codec::encode_reply(
-                id,
-                response.map(|(packet, _)| packet),
-                max_frame_bytes,
-                &mut replies,
-            );
+
+        // Run the handlers while there is room for their replies.
+        while outbox.has_room(&frames) {
+            let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) else { break };
+            outbox.push(id, response);
         }
-        if !is_due && !replies.is_empty() {
-            delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
-        }
-        is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
-        let is_blocked = frames.unwritten() + replies.len() > max_unwritten;
-        if is_due || is_blocked {
-            frames.enqueue(&mut replies);
-        }
+
+        // Write the replies.
+        let was_full = !outbox.has_room(&frames);
+        outbox.release(&mut frames, cx);
         if let Poll::Ready(Err(error)) = frames.poll_flush_frames(cx) {
             return Poll::Ready(Err(error));
         }
-        if frames.unwritten() <= max_unwritten {
-            pause = None;
-            if is_blocked {
-                // There is capacity again, but other tasks get their turn first.
+
+        // Go on if that has made room, but let other tasks run first. Otherwise the handlers are
+        // paused, and the peer is disconnected if that lasts too long.
+        if frames.unwritten() <= outbox.max_unwritten {
+            outbox.pause = None;
+            if was_full {
                 cx.waker().wake_by_ref();
             }
         } else if !handlers.is_empty() {
-            ready!(pause.get_or_insert_with(|| Box::pin(sleep(MAX_PAUSE))).as_mut().poll(cx));
+            let pause = outbox.pause.get_or_insert_with(|| Box::pin(sleep(MAX_PAUSE)));
+            ready!(pause.as_mut().poll(cx));
             return Poll::Ready(Err(ErrorKind::TimedOut.into()));
         }
         Poll::Pending
     });
     let result = result.await;
+
+    // Close the stream, and let the handlers finish. Yield in between, because many may have been
+    // paused.
     drop(frames);
     while handlers.next().await.is_some() {
-        // Many handlers may have been paused.
         yield_now().await;
     }
     result
+}
+
+/// The encoded replies of one connection that have not been passed to its stream yet.
+struct Outbox {
+    replies: Vec<u8>,
+    /// Whether any of them must be sent without delay.
+    is_due: bool,
+    /// Ends the wait of delayed replies. It keeps running when they are sent early, so that most
+    /// delayed replies need no timer of their own.
+    delay: Option<Pin<Box<Sleep>>>,
+    /// Runs while the handlers are paused; see [`MAX_PAUSE`].
+    pause: Option<Pin<Box<Sleep>>>,
+    max_frame_bytes: usize,
+    max_unwritten: usize,
+}
+
+impl Outbox {
+    fn new(max_frame_bytes: usize) -> Outbox {
+        Outbox {
+            replies: Vec::new(),
+            is_due: false,
+            delay: None,
+            pause: None,
+            max_frame_bytes,
+            max_unwritten: max_frame_bytes.min(MAX_UNWRITTEN_BYTES),
+        }
+    }
+
+    fn has_room(&self, frames: &Frames) -> bool {
+        frames.unwritten() + self.replies.len() <= self.max_unwritten
+    }
+
+    fn push<T: Serialize>(&mut self, id: u64, response: Result<Reply<T>, ServerError>) {
+        let may_wait = response.as_ref().is_ok_and(|reply| reply.may_wait);
+        if !may_wait {
+            self.is_due = true;
+        }
+        let packet = response.map(|reply| reply.packet);
+        codec::encode_reply(id, packet, self.max_frame_bytes, &mut self.replies);
+    }
+
+    /// Passes all replies to the stream if one is due, their delay has ended, or the outbox is
+    /// full.
+    fn release(&mut self, frames: &mut Frames, cx: &mut Context<'_>) {
+        if !self.is_due && !self.replies.is_empty() && self.delay.is_none() {
+            self.delay = Some(Box::pin(sleep(MAX_REPLY_DELAY)));
+        }
+        if let Some(delay) = &mut self.delay {
+            let has_ended = delay.as_mut().poll(cx).is_ready();
+            if has_ended {
+                self.delay = None;
+                self.is_due = true;
+            }
+        }
+
+        if self.is_due || !self.has_room(frames) {
+            frames.enqueue(&mut self.replies);
+            self.is_due = false;
+        }
+    }
 }
 
 /// Handles one request. A panic is reported only to that request's caller.

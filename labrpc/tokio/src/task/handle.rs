@@ -67,9 +67,10 @@ impl<T> Slot<T> {
 
     fn finish(&self, result: Result<T, JoinError>) {
         let mut control = lock(&self.control);
-        if std::mem::replace(&mut control.finished, true) {
+        if control.finished {
             return;
         }
+        control.finished = true;
         control.task = None;
         *lock(&self.result) = Some(result);
         let joiner = control.joiner.take();

@@ -21,12 +21,15 @@ pub struct JoinSet<T> {
 }
 
 /// The waker of a task's handle, which is called once: when the task ends.
-struct EndWaker(u64, UnboundedSender<u64>);
+struct EndWaker {
+    task_number: u64,
+    ended_sender: UnboundedSender<u64>,
+}
 
 impl Wake for EndWaker {
     fn wake(self: Arc<Self>) {
         // The set may have been dropped.
-        let _ = self.1.send(self.0);
+        let _ = self.ended_sender.send(self.task_number);
     }
 }
 
@@ -58,7 +61,7 @@ impl<T> JoinSet<T> {
     /// Removes every task from the set without aborting it.
     pub fn detach_all(&mut self) {
         self.tasks.clear();
-        // Their ends must not reach this set any more.
+        // Replace the channel, so that their ends do not reach this set any more.
         (self.ended_sender, self.ended) = unbounded_channel();
     }
 }
@@ -105,7 +108,11 @@ impl<T: 'static> JoinSet<T> {
     fn insert(&mut self, mut task: JoinHandle<T>) -> AbortHandle {
         let abort_handle = task.abort_handle();
         self.spawn_count += 1;
-        let waker = Waker::from(Arc::new(EndWaker(self.spawn_count, self.ended_sender.clone())));
+
+        // Poll the handle once, so that it wakes the set when the task ends. If the task has ended
+        // already, put its result back into a handle.
+        let ended_sender = self.ended_sender.clone();
+        let waker = Waker::from(Arc::new(EndWaker { task_number: self.spawn_count, ended_sender }));
         let mut cx = Context::from_waker(&waker);
         if let Poll::Ready(result) = unconstrained(&mut task).poll_unpin(&mut cx) {
             task = handle::finished(result);

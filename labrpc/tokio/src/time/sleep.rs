@@ -73,10 +73,12 @@ impl Sleep {
         match this.timer.project() {
             TimerProjection::Real { sleep } => sleep.reset(deadline.into_real()),
             TimerProjection::Simulated { alarm } => {
-                // The task that is waiting does not know that it would have to poll again.
-                if let Some(waker) = alarm.take().and_then(|alarm| alarm.waker.take())
-                    && (current_node().is_none() || poll_alarm(alarm, deadline, &waker).is_ready())
-                {
+                // Cancel the alarm. If a task is waiting for it, set the new one on its behalf,
+                // because it will not poll again until it is woken.
+                let Some(cancelled) = alarm.take() else { return };
+                let Some(waker) = cancelled.waker.take() else { return };
+                drop(cancelled);
+                if current_node().is_none() || poll_alarm(alarm, deadline, &waker).is_ready() {
                     waker.wake();
                 }
             }
