@@ -16,12 +16,20 @@
 use crate::Descriptor;
 use crate::files::Blob;
 use std::io;
+use std::ops::Range;
 
 /// The number of bytes of state in each chunk.
 pub(crate) const CHUNK_BYTES: u64 = 64 * 1024;
+/// The length of the checksum after each chunk.
+const CHECKSUM_BYTES: u64 = 4;
 const HEADER_BYTES: u64 = 4096;
 const VERSION: u64 = 1;
 const MAGIC: u64 = u64::from_le_bytes(*b"raft-snp");
+
+/// Where the header has its first three fields.
+const MAGIC_FIELD: Range<usize> = 0..8;
+const VERSION_FIELD: Range<usize> = 8..16;
+const DISK_FIELD: Range<usize> = 16..24;
 
 /// Returns the error for a file whose content has changed since it was written.
 pub(crate) fn corruption_error(reason: impl Into<String>) -> io::Error {
@@ -30,7 +38,7 @@ pub(crate) fn corruption_error(reason: impl Into<String>) -> io::Error {
 
 /// Returns the offset of a chunk in the file.
 fn chunk_offset(chunk: u64) -> u64 {
-    HEADER_BYTES + chunk * (CHUNK_BYTES + 4)
+    HEADER_BYTES + chunk * (CHUNK_BYTES + CHECKSUM_BYTES)
 }
 
 /// Writes the service state to a file, chunk by chunk.
@@ -85,8 +93,14 @@ impl ChunkedFile {
         let length = self.buffer.len();
         self.buffer.extend_from_slice(&checksum.to_le_bytes());
         let result = self.file.write_at(chunk_offset(self.written), &self.buffer);
-        // A `BufWriter` writes again when it is dropped, even after an error.
-        self.buffer.truncate(if result.is_ok() { 0 } else { length });
+
+        // After an error, keep the bytes but not their checksum, because the caller may try again.
+        // A `BufWriter` does so when it is dropped.
+        if result.is_ok() {
+            self.buffer.clear();
+        } else {
+            self.buffer.truncate(length);
+        }
         result
     }
 
@@ -126,20 +140,22 @@ pub(crate) fn check_header(file: &dyn Blob, disk: u64, descriptor: &Descriptor) 
         return Ok(());
     }
 
-    Err(corruption_error(
-        match (header.get(..8) == expected.get(..8), header.get(8..16), header.get(16..24)) {
-            (false, ..) => "the snapshot file is incomplete or has an invalid format",
-            (_, version, _) if version != expected.get(8..16) => "unsupported format version",
-            (_, _, disk) if disk != expected.get(16..24) => "it belongs to another disk",
-            _ => "the header is damaged",
-        },
-    ))
+    let reason = if header.get(MAGIC_FIELD) != expected.get(MAGIC_FIELD) {
+        "the snapshot file is incomplete or has an invalid format"
+    } else if header.get(VERSION_FIELD) != expected.get(VERSION_FIELD) {
+        "unsupported format version"
+    } else if header.get(DISK_FIELD) != expected.get(DISK_FIELD) {
+        "it belongs to another disk"
+    } else {
+        "the header is damaged"
+    };
+    Err(corruption_error(reason))
 }
 
 /// Reads a chunk of `length` bytes and checks it.
 pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = file.read_at(chunk_offset(chunk), length + 4)?;
-    if bytes.len() as u64 != length + 4 {
+    let mut bytes = file.read_at(chunk_offset(chunk), length + CHECKSUM_BYTES)?;
+    if bytes.len() as u64 != length + CHECKSUM_BYTES {
         return Err(corruption_error(format!(
             "the file is truncated at byte {}",
             chunk_offset(chunk) + bytes.len() as u64

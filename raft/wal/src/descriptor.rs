@@ -6,6 +6,9 @@ use raft::core::reserved::{split_snapshot, with_members};
 use raft::core::{Index, Membership, Snap, Term};
 use serde::{Deserialize, Serialize};
 
+/// The index in a snapshot's file name is padded to this length, so that the names sort by index.
+const INDEX_DIGITS: usize = 20;
+
 /// Identifies a snapshot. Raft stores and sends this in place of the service's state, which remains
 /// in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,12 +51,12 @@ impl Descriptor {
     /// Returns an error if the bytes are not a valid descriptor, or if a newer version wrote them.
     pub fn decode(bytes: &[u8]) -> Result<Descriptor, Fault> {
         let (members, numbers) = split_snapshot(bytes);
-        if numbers.first().is_some_and(|form| *form != 0) {
+        // This version knows only the first variant of `EncodedDescriptor`, which is number 0.
+        if numbers.first().is_some_and(|variant| *variant != 0) {
             return Err(Fault::Newer);
         }
-        let form = labrpc::decode(numbers)
-            .map_err(|error| format!("invalid snapshot descriptor: {error}"));
-        let EncodedDescriptor::Plain { index, term, length, checksum } = form?;
+        let EncodedDescriptor::Plain { index, term, length, checksum } = labrpc::decode(numbers)
+            .map_err(|error| format!("invalid snapshot descriptor: {error}"))?;
         Ok(Descriptor { index, term, length, checksum, members: members.map(Box::new) })
     }
 
@@ -82,14 +85,16 @@ impl Descriptor {
     /// Returns the name of the snapshot's file. The name includes the checksum, because two
     /// snapshots at the same index may have different bytes.
     pub fn file_name(&self) -> String {
-        format!("{:020}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
+        format!("{:0INDEX_DIGITS$}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
     }
 
     /// Returns the index in a snapshot's file name, or `None` for any other name.
     pub(crate) fn index_in(name: &str) -> Option<Index> {
         let (index, rest) = name.strip_suffix(".snapshot")?.split_once('-')?;
         let (term, checksum) = rest.split_once('-')?;
-        let is_valid = term.parse::<u64>().is_ok() && u32::from_str_radix(checksum, 16).is_ok();
-        index.parse().ok().filter(|_| is_valid && index.len() == 20)
+        let is_valid = index.len() == INDEX_DIGITS
+            && term.parse::<u64>().is_ok()
+            && u32::from_str_radix(checksum, 16).is_ok();
+        if is_valid { index.parse().ok() } else { None }
     }
 }

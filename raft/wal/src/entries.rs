@@ -38,14 +38,22 @@ impl Extents {
         unchanged: Index,
         last: Index,
     ) {
+        // Cut the replaced entries off the earlier extents.
         for extent in self.0.iter_mut().rev().take_while(|extent| extent.last > unchanged) {
             extent.last = unchanged;
         }
-        let continued = self.0.pop_if(|extent| {
-            (extent.segment, extent.bytes.end) == (segment.number, batch.begin)
-                && extent.bytes.len() < EXTENT_BYTES
-        });
-        let bytes = continued.map_or(batch.begin, |extent| extent.bytes.start)..batch.end;
+
+        // Extend the last extent if the batch directly follows it, and it is not full yet.
+        if let Some(extent) = self.0.last_mut()
+            && extent.segment == segment.number
+            && extent.bytes.end == batch.begin
+            && extent.bytes.len() < EXTENT_BYTES
+        {
+            extent.bytes.end = batch.end;
+            extent.last = last;
+            return;
+        }
+        let bytes = batch.begin..batch.end;
         self.0.push(Extent { segment: segment.number, salt: segment.salt, bytes, last });
     }
 }
@@ -71,7 +79,8 @@ impl Entries {
             }
             let name = pool::file_name(extent.segment);
             let path = self.folder.path(&name);
-            let (offset, length) = (extent.bytes.start as u64, extent.bytes.len() as u64);
+            let offset = extent.bytes.start as u64;
+            let length = extent.bytes.len() as u64;
             let bytes = self.folder.open(&name).and_then(|file| file.read_at(offset, length));
             let bytes = bytes.map_err(io_context("read", &path))?;
 
@@ -106,11 +115,12 @@ fn entries_in(part: &Segment, after: Index, last: Index) -> Option<Vec<Entry>> {
             if let Record::Entry { index, term, command } = record.ok()?
                 && (after + 1..=last).contains(&index)
             {
+                // An entry replaces the one at its index, and all later ones.
                 entries.truncate((index - after - 1) as usize);
                 entries.push(Entry { term, command: command.map(<[u8]>::to_vec) });
             }
         }
         offset = batch.end;
     }
-    (entries.len() as Index == last - after).then_some(entries)
+    if entries.len() as Index == last - after { Some(entries) } else { None }
 }

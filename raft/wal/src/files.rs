@@ -146,15 +146,13 @@ impl Folder for RealFolder {
         let kind = rustix::fs::statfs(self.path(name))?.f_type;
         let metadata = self.path(name).metadata()?;
         // The size and signedness of this field vary by architecture.
-        let is_stable = STABLE_FILE_SYSTEMS.contains(&(kind as u64 & 0xffff_ffff));
+        if !STABLE_FILE_SYSTEMS.contains(&(kind as u64 & 0xffff_ffff)) {
+            return Ok(None);
+        }
 
-        let birth_time = metadata
-            .created()
-            .ok()
-            .and_then(|birth_time| birth_time.duration_since(std::time::UNIX_EPOCH).ok());
-        Ok(birth_time
-            .filter(|_| is_stable)
-            .map(|birth_time| FileId { inode: metadata.ino(), born: birth_time.as_nanos() }))
+        let Ok(birth_time) = metadata.created() else { return Ok(None) };
+        let Ok(born) = birth_time.duration_since(std::time::UNIX_EPOCH) else { return Ok(None) };
+        Ok(Some(FileId { inode: metadata.ino(), born: born.as_nanos() }))
     }
 }
 

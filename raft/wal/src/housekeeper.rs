@@ -32,6 +32,7 @@ pub(crate) struct Housekeeper {
     folder: Arc<dyn Folder>,
     pool: Arc<Pool>,
     pub(crate) space_gauge: Arc<SpaceGauge>,
+    /// The snapshots that the durable log refers to.
     pub(crate) kept: KeptSnapshots,
     reserve: Option<u64>,
     snapshots: Snapshots,
@@ -110,7 +111,7 @@ impl Housekeeper {
         let prepared = self.pool.prepare();
         let is_over_quota =
             prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
-        self.quota_exceeded_at.set(is_over_quota.then(Instant::now));
+        self.quota_exceeded_at.set(if is_over_quota { Some(Instant::now()) } else { None });
         prepared
     }
 
@@ -144,32 +145,35 @@ impl Housekeeper {
         Ok(bytes)
     }
 
+    /// Deletes the snapshots and segments that a restart no longer needs.
     fn delete_obsolete(&self) -> io::Result<()> {
         let Some(newest) = &self.kept.newest else { return Ok(()) };
 
-        // Verify the newest snapshot before it becomes the only copy of the data.
+        // If space is short, drop the older snapshot too, but first verify the newest one, which
+        // becomes the only copy of the data.
         let can_drop_older = self.space_gauge.is_short() && self.is_intact(newest);
-        let older_snapshot = self.kept.older.as_ref().filter(|_| !can_drop_older);
-        let retained_names =
-            [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
+        let older_snapshot = if can_drop_older { None } else { self.kept.older.as_ref() };
+        let mut retained_names = vec![newest.file_name()];
+        retained_names.extend(older_snapshot.map(Descriptor::file_name));
 
-        // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
-        let is_obsolete = |name: &String| {
-            let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
-            Descriptor::index_in(snapshot).is_some_and(|index| index <= newest.index)
-                && !retained_names.contains(&Some(name.clone()))
-        };
-        for name in self.folder.names()?.into_iter().filter(is_obsolete) {
-            self.folder.remove(&name)?;
+        // Delete the other snapshots, complete or not. Spare any that is newer than `newest`,
+        // because the log might not refer to it yet.
+        for name in self.folder.names()? {
+            let index = Descriptor::index_in(name.strip_suffix(PART_SUFFIX).unwrap_or(&name));
+            if index.is_some_and(|index| index <= newest.index) && !retained_names.contains(&name) {
+                self.folder.remove(&name)?;
+            }
         }
 
+        // Retire the segments that the oldest retained snapshot covers.
         let upto = match older_snapshot {
             Some(older_snapshot) => older_snapshot.index,
             None if can_drop_older => newest.index,
             // Without an older snapshot, the fallback is the whole log from index 1.
             None => 0,
         };
-        self.pool.release(upto, !self.space_gauge.space().low)
+        let has_space = !self.space_gauge.space().low;
+        self.pool.release(upto, has_space)
     }
 
     /// Returns whether a snapshot is readable and undamaged.

@@ -15,6 +15,9 @@ use std::io;
 
 /// The name of the file.
 pub(crate) const FILE: &str = "identity";
+/// No more than this is read of the file. A valid one is much shorter.
+const MAX_FILE_BYTES: u64 = 1 << 16;
+const MAX_CLUSTER_NAME_BYTES: usize = 1000;
 
 /// The identity of a server. It is stored in the server's data directory, so that no other server
 /// uses the directory by mistake.
@@ -57,14 +60,14 @@ impl IdentityFile {
         let incarnation = read_field("incarnation")?.parse().ok()?;
 
         let owner = IdentityFile { identity: Identity { cluster, server }, disk, incarnation };
-        // This also verifies the checksum.
-        (owner.encode() == text).then_some(owner)
+        // Encode it again, which also verifies the checksum.
+        if owner.encode() == text { Some(owner) } else { None }
     }
 
     /// Reads the file. Returns `None` if it does not exist.
     pub(crate) fn read(folder: &dyn Folder) -> Result<Option<IdentityFile>, OpenError> {
         let path = folder.path(FILE);
-        let bytes = match folder.open(FILE).and_then(|file| file.read_at(0, 1 << 16)) {
+        let bytes = match folder.open(FILE).and_then(|file| file.read_at(0, MAX_FILE_BYTES)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(io_context("read", &path)(error)),
@@ -77,12 +80,11 @@ impl IdentityFile {
             return Err(OpenError::Newer(path));
         }
 
-        let reason = "the file does not contain a valid identity".to_owned();
-        IdentityFile::decode(&text).map(Some).ok_or(OpenError::Damaged {
-            file: path,
-            byte: None,
-            what: reason,
-        })
+        let Some(owner) = IdentityFile::decode(&text) else {
+            let what = "the file does not contain a valid identity".to_owned();
+            return Err(OpenError::Damaged { file: path, byte: None, what });
+        };
+        Ok(Some(owner))
     }
 
     /// Writes the file and makes it durable.
@@ -118,13 +120,14 @@ impl Identity {
     pub(crate) fn check(&self) -> Result<(), OpenError> {
         let name = &self.cluster;
         if name.is_empty()
-            || name.len() > 1000
+            || name.len() > MAX_CLUSTER_NAME_BYTES
             || name.chars().any(char::is_control)
             || self.server.0 == 0
         {
             return Err(OpenError::Settings(format!(
-                "invalid identity: cluster {name:?}, server {}; a cluster name must be 1 to 1000 \
-                 bytes long and contain no control characters, and server IDs start at s1",
+                "invalid identity: cluster {name:?}, server {}; a cluster name must be 1 to \
+                 {MAX_CLUSTER_NAME_BYTES} bytes long and contain no control characters, and server \
+                 IDs start at s1",
                 self.server
             )));
         }

@@ -12,7 +12,7 @@ use crate::identity::{self, IdentityFile};
 use crate::open::{read_segment, scan_log};
 use crate::record::{KeptSnapshots, Record, Records};
 use crate::segment::{HEAD, Segment};
-use crate::{Identity, OpenError, Snapshots, pool};
+use crate::{Descriptor, Identity, OpenError, Snapshots, pool};
 use raft::core::{Hard, Index};
 use std::fmt;
 use std::path::Path;
@@ -89,51 +89,58 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         return Err(OpenError::Settings(reason));
     };
 
+    // Recover the log as a server would, and note the error that would stop it.
     let snapshots = Snapshots::new(folder.clone(), disk);
     let mut hard = Hard::default();
     let mut committed = 0;
     let mut kept_snapshots = KeptSnapshots::default();
     let damage = match scan_log(&*folder, disk) {
         Ok(scanned) => {
-            (hard, committed, kept_snapshots) =
-                (scanned.replay.hard(), scanned.tail.committed, scanned.replay.kept());
+            hard = scanned.replay.hard();
+            committed = scanned.tail.committed;
+            kept_snapshots = scanned.replay.kept();
             scanned.replay.finish(|snapshot| snapshots.check(snapshot), |_| {}).err()
         }
         Err(error) => Some(error.to_string()),
     };
 
-    // List the snapshot files, including those that the log refers to but that are missing.
-    let referenced_snapshots = [kept_snapshots.newest, kept_snapshots.older]
-        .into_iter()
-        .flatten()
-        .map(|snapshot| (snapshot.file_name(), snapshot));
-    let referenced_snapshots: Vec<_> = referenced_snapshots.collect();
-    let mut missing = referenced_snapshots
-        .iter()
-        .filter(|(file, _)| !names.contains(file))
-        .map(|(file, _)| file.clone());
-    let files =
-        names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
-
-    let snapshot = |file: String| {
-        let descriptor = referenced_snapshots
-            .iter()
-            .find(|(name, _)| *name == file)
-            .map(|(_, descriptor)| descriptor);
-        let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
-        SnapshotInfo { file, referenced: descriptor.is_some(), damage }
-    };
-    let snapshots = files.map(snapshot).collect();
-
-    let numbers = names.iter().filter_map(|name| pool::segment_number(name));
-    let inspect_segment = |number| match read_segment(&*folder, disk, number) {
-        Ok(segment) => describe(&segment),
-        // `damage` contains the reason.
-        Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
-    };
-    let segments = numbers.map(inspect_segment).collect();
+    let snapshots = list_snapshots(&names, &kept_snapshots, &snapshots);
+    let mut segments = Vec::new();
+    for number in names.iter().filter_map(|name| pool::segment_number(name)) {
+        segments.push(match read_segment(&*folder, disk, number) {
+            Ok(segment) => describe(&segment),
+            // `damage` contains the reason.
+            Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
+        });
+    }
 
     Ok(Inspection { identity, disk, incarnation, hard, committed, segments, snapshots, damage })
+}
+
+/// Lists the snapshots among the files `names`, followed by those that the log refers to but that
+/// are missing. Only the referenced ones are checked.
+fn list_snapshots(
+    names: &[String],
+    kept: &KeptSnapshots,
+    snapshots: &Snapshots,
+) -> Vec<SnapshotInfo> {
+    let referenced: Vec<&Descriptor> = kept.newest.iter().chain(&kept.older).collect();
+    let mut files: Vec<String> =
+        names.iter().filter(|name| name.ends_with(".snapshot")).cloned().collect();
+    for descriptor in &referenced {
+        let file = descriptor.file_name();
+        if !names.contains(&file) {
+            files.push(file);
+        }
+    }
+
+    let mut infos = Vec::new();
+    for file in files {
+        let descriptor = referenced.iter().find(|descriptor| descriptor.file_name() == file);
+        let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
+        infos.push(SnapshotInfo { file, referenced: descriptor.is_some(), damage });
+    }
+    infos
 }
 
 fn describe(segment: &Segment) -> SegmentInfo {
@@ -171,11 +178,11 @@ impl fmt::Display for Inspection {
             writeln!(f, "{file}: {entries}, {batches} batches, {bytes} bytes")?;
         }
 
-        for SnapshotInfo { file, referenced: counts, damage } in &self.snapshots {
-            let state = match (counts, damage) {
-                (_, Some(damage)) => damage,
-                (true, None) => "undamaged",
-                (false, None) => "not used",
+        for SnapshotInfo { file, referenced, damage } in &self.snapshots {
+            let state = match damage {
+                Some(damage) => damage,
+                None if *referenced => "undamaged",
+                None => "not used",
             };
             writeln!(f, "{file}: {state}")?;
         }

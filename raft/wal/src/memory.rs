@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const SECTOR: usize = 512;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Content {
     /// The contents that a reader sees.
     cached: Vec<u8>,
@@ -25,10 +25,10 @@ struct Content {
     dirty: BTreeSet<usize>,
 }
 
-/// A change to the file names.
+/// A change to the file names. Numbers identify files: they are indexes into `State::files`.
 #[derive(Clone)]
 enum NameChange {
-    Create(String, usize),
+    Create { name: String, file: usize },
     Rename { from: String, to: String, file: usize },
     Remove(String),
 }
@@ -113,9 +113,12 @@ impl MemoryDisk {
     /// Restores the power. The fate of unsynced data is decided at random.
     pub fn restart(&self) {
         let state = &mut *self.state();
-        let keep = state.random.random_bool(0.5);
-        let torn = state.random.random_bool(0.5);
-        let survives = |random: &mut Pcg64Mcg| if torn { random.random_bool(0.5) } else { keep };
+
+        // Either each unsynced change survives with even odds, or all of them share one fate.
+        let all_survive = state.random.random_bool(0.5);
+        let is_torn = state.random.random_bool(0.5);
+        let survives =
+            |random: &mut Pcg64Mcg| if is_torn { random.random_bool(0.5) } else { all_survive };
 
         for name_change in std::mem::take(&mut state.unsynced) {
             if survives(&mut state.random) {
@@ -154,18 +157,12 @@ impl MemoryDisk {
     pub fn copy(&self, seed: u64) -> MemoryDisk {
         let copy = MemoryDisk::new(seed);
         let state = self.state();
-        let file = |file: &Content| Content {
-            cached: file.cached.clone(),
-            durable: file.durable.clone(),
-            dirty: file.dirty.clone(),
-        };
-
-        let mut new = copy.state();
-        new.files = state.files.iter().map(file).collect();
-        new.names = state.names.clone();
-        new.durable_names = state.durable_names.clone();
-        new.unsynced = state.unsynced.clone();
-        drop(new);
+        let mut copied = copy.state();
+        copied.files = state.files.clone();
+        copied.names = state.names.clone();
+        copied.durable_names = state.durable_names.clone();
+        copied.unsynced = state.unsynced.clone();
+        drop(copied);
         copy
     }
 
@@ -198,7 +195,7 @@ impl Content {
 impl NameChange {
     fn apply(self, names: &mut BTreeMap<String, usize>) {
         match self {
-            NameChange::Create(name, file) => {
+            NameChange::Create { name, file } => {
                 names.insert(name, file);
             }
             // A rename moves a file, not whatever has that name: if the file's creation was lost,
@@ -234,25 +231,27 @@ impl State {
         self.files.iter().map(|file| file.cached.clone()).collect()
     }
 
-    /// Counts a change. Returns `false` for the change at which the power fails: it may still take
-    /// effect, but the caller receives an error.
-    fn count_change(&mut self) -> io::Result<bool> {
+    /// Counts a change. Returns an error if the power has failed before it, so that it has no
+    /// effect.
+    fn count_change(&mut self) -> io::Result<()> {
         self.changes += 1;
-        if self.changes > self.crash_at {
-            Err(power_failure_error())
-        } else {
-            Ok(self.changes < self.crash_at)
-        }
+        if self.changes > self.crash_at { Err(power_failure_error()) } else { Ok(()) }
+    }
+
+    /// Returns an error if the power fails during the change that was counted last. A write or a
+    /// rename still takes effect in that case, but a sync does not.
+    fn check_power(&self) -> io::Result<()> {
+        if self.changes < self.crash_at { Ok(()) } else { Err(power_failure_error()) }
     }
 
     fn change_name(&mut self, name_change: NameChange) -> io::Result<()> {
-        let completes = self.count_change()?;
+        self.count_change()?;
         if let Some(journal) = &mut self.journal {
             journal.changes.push(Change::Names(self.names.clone()));
         }
         name_change.clone().apply(&mut self.names);
         self.unsynced.push(name_change);
-        if completes { Ok(()) } else { Err(power_failure_error()) }
+        self.check_power()
     }
 }
 
@@ -270,7 +269,7 @@ impl Folder for MemoryDisk {
         let state = &mut *self.state();
         state.files.push(Content::default());
         let file = state.files.len() - 1;
-        state.change_name(NameChange::Create(name.to_owned(), file))?;
+        state.change_name(NameChange::Create { name: name.to_owned(), file })?;
         Ok(Box::new(MemoryFile { disk: self.clone(), file }))
     }
 
@@ -288,9 +287,8 @@ impl Folder for MemoryDisk {
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.state();
-        if !state.count_change()? {
-            return Err(power_failure_error());
-        }
+        state.count_change()?;
+        state.check_power()?;
         state.unsynced.clear();
         state.durable_names = state.names.clone();
         Ok(())
@@ -304,6 +302,7 @@ impl Folder for MemoryDisk {
     fn random_u64(&self) -> io::Result<u64> {
         let state = &mut *self.state();
         let Some(journal) = &mut state.journal else { return Ok(state.random.random()) };
+        // The step is odd, so the counter takes every value before it repeats one.
         journal.last_random = journal.last_random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         Ok(journal.last_random)
     }
@@ -342,7 +341,7 @@ impl Blob for MemoryFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let state = &mut *self.disk.state();
         let free = state.free_bytes();
-        let completes = state.count_change()?;
+        state.count_change()?;
 
         let file = &mut state.files[self.file];
         let start = offset as usize;
@@ -364,14 +363,13 @@ impl Blob for MemoryFile {
         }
         file.cached[start..end].copy_from_slice(bytes);
         file.dirty.extend(start / SECTOR..end.div_ceil(SECTOR));
-        if completes { Ok(()) } else { Err(power_failure_error()) }
+        state.check_power()
     }
 
     fn sync(&self) -> io::Result<()> {
         let state = &mut *self.disk.state();
-        if !state.count_change()? {
-            return Err(power_failure_error());
-        }
+        state.count_change()?;
+        state.check_power()?;
         if let Some(journal) = &mut state.journal {
             journal.changes.push(Change::Synced(self.file));
         }

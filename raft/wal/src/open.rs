@@ -11,7 +11,7 @@ use crate::entries::{Entries, Extents};
 use crate::error::io_context;
 use crate::files::{Folder, is_full};
 use crate::identity::IdentityFile;
-use crate::metadata::LogMetadata;
+use crate::metadata::{LogMetadata, Summary};
 use crate::pool::{self, FREE_SEGMENT, OpenSegment, Pool};
 use crate::record::{Record, Records};
 use crate::recover::recover;
@@ -166,69 +166,79 @@ fn resume_log(
     let ScannedLog { replay, extents, tail, used_segments, mut later_segments } =
         scan_log(&**folder, owner.disk)?;
 
+    // Choose the snapshot to start from.
     let warn = |reason: &str| {
         tracing::warn!(
             "{reason}. The previous snapshot and the log contain the same data, so the server is \
              recovering from them instead"
         );
     };
-    let content = replay.finish(|snapshot| snapshots.check(snapshot), warn);
-    let RecoveredState { saved, metadata } = content.map_err(|fault| OpenError::Damaged {
-        file: path.clone(),
-        byte: None,
-        what: fault,
-    })?;
-    let entries = Entries { folder: folder.clone(), extents, base: metadata.base.0 };
+    let RecoveredState { saved, metadata } = replay
+        .finish(|snapshot| snapshots.check(snapshot), warn)
+        .map_err(|reason| fault(&**folder, "", None, reason.into()))?;
+    let entries = Entries { folder: folder.clone(), extents, base: metadata.base.index };
     let saved = (saved, entries);
 
     // Everything from here on modifies the directory.
     let incarnation = owner.incarnation.saturating_add(1);
     let owner = IdentityFile { incarnation, ..owner };
-    match owner.write(&**folder) {
-        Err(OpenError::Io { why: reason, .. })
-            if is_full(&reason) && !later_segments.is_empty() =>
-        {
-            // The disk is full, so free space by removing preallocated segments that are still
-            // empty.
-            while let Some(number) = later_segments.pop() {
-                let removed = folder.remove(&pool::file_name(number)).and_then(|()| folder.sync());
-                removed.map_err(io_context("free disk space in", &path))?;
-            }
-            owner.write(&**folder)?;
-        }
-        written => written?,
+    write_identity(&**folder, &owner, &mut later_segments)?;
+
+    let next_segment = tail.segment + 1;
+    let pool =
+        Pool::new(folder.clone(), owner.disk, options.segment_bytes, used_segments, next_segment);
+    let pool = Arc::new(pool);
+    let writer = remove_unused_files(&**folder, &pool, &later_segments)
+        .and_then(|()| resume_writer(pool.clone(), &tail, &metadata.summary(), options))
+        .map_err(io_context("reopen the log in", &path))?;
+
+    let committed = tail.committed.min(metadata.last_index());
+    Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
+}
+
+/// Writes the identity file. If the disk is full, makes room by removing `later_segments`, which
+/// hold no part of the log.
+fn write_identity(
+    folder: &dyn Folder,
+    owner: &IdentityFile,
+    later_segments: &mut Vec<u64>,
+) -> Result<(), OpenError> {
+    let written = owner.write(folder);
+    let is_disk_full = matches!(&written, Err(OpenError::Io { why, .. }) if is_full(why));
+    if !is_disk_full || later_segments.is_empty() {
+        return written;
     }
 
-    let resume = || {
-        for name in folder.names()?.iter().filter(|name| is_unfinished(name)) {
-            folder.remove(name)?;
-        }
+    while let Some(number) = later_segments.pop() {
+        let removed = folder.remove(&pool::file_name(number)).and_then(|()| folder.sync());
+        removed.map_err(io_context("free disk space in", &folder.path("")))?;
+    }
+    owner.write(folder)
+}
 
-        let pool = Pool::new(
-            folder.clone(),
-            owner.disk,
-            options.segment_bytes,
-            used_segments,
-            tail.segment + 1,
-        );
-        // Remove the last one first, so that there is never a gap.
-        later_segments.iter().rev().try_for_each(|number| pool.retire(*number))?;
+/// Removes unfinished files, and retires the segments after the end of the log.
+fn remove_unused_files(folder: &dyn Folder, pool: &Pool, later_segments: &[u64]) -> io::Result<()> {
+    for name in folder.names()?.iter().filter(|name| is_unfinished(name)) {
+        folder.remove(name)?;
+    }
+    // Retire the last one first, so that there is never a gap.
+    for number in later_segments.iter().rev() {
+        pool.retire(*number)?;
+    }
+    Ok(())
+}
 
-        let name = pool::file_name(tail.segment);
-        let file = folder.open(&name)?;
-        let head =
-            SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
-        let segment = OpenSegment { number: tail.segment, salt: head.salt, file };
-        let pool = Arc::new(pool);
-        Ok((
-            pool.clone(),
-            Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?,
-        ))
-    };
-    let (pool, writer) = resume().map_err(io_context("reopen the log in", &path))?;
-
-    let committed = tail.committed.min(metadata.last().0);
-    Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
+/// Opens the segment in which the log ends, and resumes writing there.
+fn resume_writer(
+    pool: Arc<Pool>,
+    tail: &Tail,
+    summary: &Summary,
+    options: &Options,
+) -> io::Result<Writer> {
+    let file = pool.open(tail.segment)?;
+    let head = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
+    let segment = OpenSegment { number: tail.segment, salt: head.salt, file };
+    Writer::resume(pool, segment, tail, summary, options.fsync)
 }
 
 /// Returns the state that a restarted server would recover, without changing anything.
@@ -237,14 +247,40 @@ pub(crate) fn read_saved(
     snapshots: &Snapshots,
 ) -> Result<(Saved, Entries), OpenError> {
     let ScannedLog { replay, extents, .. } = scan_log(&**folder, snapshots.disk())?;
-    let content =
-        replay.finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"));
-    let content = content.map_err(|fault| OpenError::Damaged {
-        file: folder.path(""),
-        byte: None,
-        what: fault,
-    })?;
-    Ok((content.saved, Entries { folder: folder.clone(), extents, base: content.metadata.base.0 }))
+    let RecoveredState { saved, metadata } = replay
+        .finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"))
+        .map_err(|reason| fault(&**folder, "", None, reason.into()))?;
+    Ok((saved, Entries { folder: folder.clone(), extents, base: metadata.base.index }))
+}
+
+/// What the batches that recovery has accepted so far amount to.
+#[derive(Default)]
+struct AcceptedBatches {
+    replay: Replay,
+    extents: Extents,
+    used_segments: VecDeque<(u64, Index)>,
+}
+
+impl AcceptedBatches {
+    /// Replays a batch's records, and notes where its entries are.
+    fn add(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Fault> {
+        // The index up to which the batch leaves the earlier entries alone.
+        let mut unchanged = self.replay.last_index();
+        for (position, record) in Records(batch.records).enumerate() {
+            let record = record?;
+            let is_entry = matches!(record, Record::Entry { .. });
+            self.replay.apply(record)?;
+
+            let last = self.replay.last_index();
+            unchanged = unchanged.min(if is_entry { last - 1 } else { last });
+            // A segment's first record states the last index before the segment.
+            if position == 0 && batch.begin == HEAD {
+                self.used_segments.push_back((segment.number, last));
+            }
+        }
+        self.extents.add(segment, batch, unchanged, self.replay.last_index());
+        Ok(())
+    }
 }
 
 /// Reads all segments in order.
@@ -255,29 +291,18 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
         return Err(fault(folder, "", None, "the directory contains no log".into()));
     };
 
+    // Read each segment only when recovery asks for it, and stop at the first error.
     let mut read_error = None;
-    let mut replay = Replay::default();
-    let mut extents = Extents::default();
-    let mut used_segments = VecDeque::new();
-    let segments = (*first..=*last).map_while(|number| {
-        read_segment(folder, disk, number).map_err(|error| read_error = Some(error)).ok()
+    let segments = (*first..=*last).map_while(|number| match read_segment(folder, disk, number) {
+        Ok(segment) => Some(segment),
+        Err(error) => {
+            read_error = Some(error);
+            None
+        }
     });
 
-    let mut on_batch = |segment: &Segment, batch: &Batch<'_>| {
-        let mut unchanged = replay.last_index();
-        for (index, record) in Records(batch.records).enumerate() {
-            let record = record?;
-            let new_entries = Index::from(matches!(record, Record::Entry { .. }));
-            replay.apply(record)?;
-            unchanged = unchanged.min(replay.last_index() - new_entries);
-            if index == 0 && batch.begin == HEAD {
-                used_segments.push_back((segment.number, replay.last_index()));
-            }
-        }
-        extents.add(segment, batch, unchanged, replay.last_index());
-        Ok(())
-    };
-
+    let mut accepted = AcceptedBatches::default();
+    let mut on_batch = |segment: &Segment, batch: &Batch<'_>| accepted.add(segment, batch);
     let mut log = Recovery::new(&mut on_batch);
     let recovered = recover(segments, &mut log);
     let tail = log.tail;
@@ -291,6 +316,7 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
         fault(folder, &pool::file_name(segment), Some(at as u64), what)
     })?;
 
+    let AcceptedBatches { replay, extents, used_segments } = accepted;
     let later_segments = numbers.into_iter().filter(|number| *number > tail.segment).collect();
     Ok(ScannedLog { replay, extents, tail, used_segments, later_segments })
 }

@@ -34,8 +34,8 @@ impl DiskReader {
             let (saved, entries) = read_saved(&self.folder, &self.snapshots)?;
             entries.add_to(saved)
         };
-        // If the server starts a new segment during a read, the end of the old one may appear to be
-        // missing. Retry.
+        // Try three times. If the server starts a new segment during a read, the end of the old one
+        // may appear to be missing.
         let mut saved = read().or_else(|_| read()).or_else(|_| read())?;
 
         if committed < saved.log.last_index() {

@@ -58,7 +58,8 @@ impl<'a> Recovery<'a> {
 
     /// Moves to a segment in which the log continues. The next batch is expected at its start.
     pub fn enter(&mut self, segment: &Segment) {
-        (self.tail.segment, self.tail.at) = (segment.number, HEAD);
+        self.tail.segment = segment.number;
+        self.tail.at = HEAD;
     }
 
     /// Accepts a valid batch. The next one is expected after it.
@@ -68,10 +69,12 @@ impl<'a> Recovery<'a> {
     pub fn accept(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Damage> {
         (self.on_batch)(segment, batch).map_err(|fault| self.damage(fault))?;
         let tail = &mut self.tail;
+        // This batch proves that all earlier ones are durable if its predecessor was.
         if batch.durable + 1 == batch.number {
             tail.unproven = (segment.number, batch.begin);
         }
-        (tail.at, tail.next) = (batch.end, batch.number + 1);
+        tail.at = batch.end;
+        tail.next = batch.number + 1;
         tail.committed = tail.committed.max(batch.committed);
         Ok(())
     }

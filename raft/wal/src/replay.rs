@@ -8,10 +8,10 @@
 //!
 //! This module reads no files. The caller checks the snapshots.
 
-use crate::metadata::LogMetadata;
+use crate::metadata::{LogMetadata, Position};
 use crate::record::{KeptSnapshots, Record};
 use crate::{Descriptor, Fault};
-use raft::core::{Hard, Index, Log, Saved, Term};
+use raft::core::{Hard, Index, Log, Saved};
 
 /// The state after the records processed so far.
 #[derive(Debug, Default)]
@@ -38,14 +38,15 @@ impl Replay {
     }
 
     pub(crate) fn last_index(&self) -> Index {
-        self.log.last().0
+        self.log.last_index()
     }
 
     /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
     pub fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
+            // The oldest segment says where the log begins. Each later one must continue it.
             Record::SegmentStart { index, term } if !self.has_records => {
-                self.log.reset((index, term))
+                self.log.reset(Position { index, term })
             }
             Record::SegmentStart { index, .. } if index != self.last_index() => {
                 let last = self.last_index();
@@ -62,7 +63,7 @@ impl Replay {
             }
             Record::Truncate { from } => self.truncate(from)?,
             Record::Snapshots(snapshots) => self.log.kept = snapshots,
-            Record::Reset { index, term } => self.log.reset((index, term)),
+            Record::Reset { index, term } => self.log.reset(Position { index, term }),
         }
 
         self.has_records = true;
@@ -75,9 +76,9 @@ impl Replay {
             return Err(format!("entry {from} does not follow entry {}", self.last_index()).into());
         }
 
-        if from <= self.log.base.0 {
+        if from <= self.log.base.index {
             // The preceding entry was in a deleted segment, so a snapshot covers it.
-            self.log.reset((from - 1, 0));
+            self.log.reset(Position { index: from - 1, term: 0 });
         }
         self.log.truncate(from);
         Ok(())
@@ -90,45 +91,49 @@ impl Replay {
         mut check: impl FnMut(&Descriptor) -> Result<(), String>,
         mut warn: impl FnMut(&str),
     ) -> Result<RecoveredState, String> {
-        let mut rejection = String::new();
-        let KeptSnapshots { newest, older } = self.log.kept.clone();
-        // Without an older snapshot, the fallback works only if the log is complete from index 1.
-        let fallbacks = [
-            (newest, self.log.kept.clone()),
-            (older.clone(), KeptSnapshots { newest: older, older: None }),
-        ];
+        let kept = self.log.kept.clone();
+        self.check_log_follows(kept.newest.as_ref())?;
+        let Err(rejection) = kept.newest.as_ref().map_or(Ok(()), &mut check) else {
+            return Ok(self.into_state(kept));
+        };
 
-        for (index, (snapshot, snapshots)) in fallbacks.into_iter().enumerate() {
-            let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
-            if self.log.base.0 > base.0 {
-                let reason =
-                    format!("the log is missing entries {} to {}", base.0 + 1, self.log.base.0);
-                return Err(if rejection.is_empty() {
-                    reason
-                } else {
-                    format!("{rejection}, and {reason}")
-                });
-            }
-
-            match snapshot.as_ref().map_or(Ok(()), &mut check) {
-                Ok(()) => {
-                    if !rejection.is_empty() {
-                        warn(&rejection);
-                    }
-                    return Ok(self.into_state(base, snapshots));
-                }
-                Err(error) if index == 0 => rejection = error,
-                Err(error) => return Err(format!("{rejection}, and {error}")),
-            }
+        // Fall back to the older snapshot. Without one, the log must be complete from index 1.
+        let older = kept.older;
+        let fallback = self
+            .check_log_follows(older.as_ref())
+            .and_then(|()| older.as_ref().map_or(Ok(()), &mut check));
+        if let Err(reason) = fallback {
+            return Err(format!("{rejection}, and {reason}"));
         }
-        Err(rejection)
+        warn(&rejection);
+        Ok(self.into_state(KeptSnapshots { newest: older, older: None }))
     }
 
-    fn into_state(mut self, base: (Index, Term), snapshots: KeptSnapshots) -> RecoveredState {
+    /// Checks that no entries are missing between a snapshot and the start of the log.
+    fn check_log_follows(&self, snapshot: Option<&Descriptor>) -> Result<(), String> {
+        let covered = last_covered(snapshot).index;
+        let base = self.log.base.index;
+        if base > covered {
+            return Err(format!("the log is missing entries {} to {base}", covered + 1));
+        }
+        Ok(())
+    }
+
+    /// Returns the state that starts from the newest of these snapshots.
+    fn into_state(mut self, snapshots: KeptSnapshots) -> RecoveredState {
+        let base = last_covered(snapshots.newest.as_ref());
         self.log.compact(base);
         let snap = snapshots.newest.as_ref().map(Descriptor::to_snap);
         self.log.kept = snapshots;
-        let saved = Saved { hard: self.log.hard, snap, log: Log::after(base, Vec::new()) };
+        let saved = Saved { hard: self.log.hard, snap, log: Log::after(base.into(), Vec::new()) };
         RecoveredState { saved, metadata: self.log }
+    }
+}
+
+/// Returns the last entry that a snapshot covers, or the position before the log if there is none.
+fn last_covered(snapshot: Option<&Descriptor>) -> Position {
+    match snapshot {
+        Some(snapshot) => Position { index: snapshot.index, term: snapshot.term },
+        None => Position::default(),
     }
 }

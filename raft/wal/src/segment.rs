@@ -40,6 +40,28 @@ pub(crate) const VERSION: u64 = 1;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"raft-wal");
 
+/// The length of every field.
+const FIELD_BYTES: usize = 8;
+
+/// The offsets of the fields in a batch's header. The salt comes first.
+mod batch_offset {
+    pub(super) const NUMBER: usize = 8;
+    pub(super) const DURABLE: usize = 16;
+    pub(super) const COMMITTED: usize = 24;
+    pub(super) const LENGTH: usize = 32;
+    pub(super) const CHECKSUM: usize = 40;
+}
+
+/// The offsets of the fields in a segment's header.
+mod header_offset {
+    pub(super) const MAGIC: usize = 0;
+    pub(super) const VERSION: usize = 8;
+    pub(super) const DISK: usize = 16;
+    pub(super) const NUMBER: usize = 24;
+    pub(super) const SALT: usize = 32;
+    pub(super) const CHECKSUM: usize = 40;
+}
+
 /// The contents of a segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Segment {
@@ -99,19 +121,20 @@ impl Segment {
             return None;
         }
 
-        let read_field = |offset: usize| number_at(&self.bytes, start + 8 * offset);
-        let length = usize::try_from(read_field(4)?).ok()?;
+        let read_field = |offset: usize| number_at(&self.bytes, start + offset);
+        let length = usize::try_from(read_field(batch_offset::LENGTH)?).ok()?;
         let records = self.bytes.get(start + BATCH_HEADER_BYTES..)?.get(..length)?;
 
         BATCHES_READ.set(BATCHES_READ.get() + 1);
-        if read_field(5)? != checksum(&self.bytes[start..start + BATCH_HEADER_BYTES - 8], records) {
+        let fields = &self.bytes[start..start + batch_offset::CHECKSUM];
+        if read_field(batch_offset::CHECKSUM)? != checksum(fields, records) {
             return None;
         }
 
         Some(Batch {
-            number: read_field(1)?,
-            durable: read_field(2)?,
-            committed: read_field(3)?,
+            number: read_field(batch_offset::NUMBER)?,
+            durable: read_field(batch_offset::DURABLE)?,
+            committed: read_field(batch_offset::COMMITTED)?,
             records,
             begin: start,
             end: (start + BATCH_HEADER_BYTES + length).next_multiple_of(8),
@@ -122,7 +145,7 @@ impl Segment {
     pub fn batches_after(&self, from: usize) -> impl Iterator<Item = Batch<'_>> {
         let words = self.bytes.get(from..).unwrap_or_default().chunks_exact(8).enumerate();
         let candidates = words.filter(|(_, word)| **word == self.salt.to_le_bytes());
-        candidates.filter_map(move |(offset, _)| self.batch_at(from + 8 * offset))
+        candidates.filter_map(move |(word, _)| self.batch_at(from + 8 * word))
     }
 }
 
@@ -138,11 +161,12 @@ fn checksum(head: &[u8], records: &[u8]) -> u64 {
 pub fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
     let length = (bytes.len() - BATCH_HEADER_BYTES) as u64;
     let (head, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
-    for (index, value) in [salt, number, durable, committed, length].into_iter().enumerate() {
-        head[8 * index..8 * index + 8].copy_from_slice(&value.to_le_bytes());
+    let values = [salt, number, durable, committed, length];
+    for (field, value) in head.chunks_mut(FIELD_BYTES).zip(values) {
+        field.copy_from_slice(&value.to_le_bytes());
     }
-    let sum = checksum(&head[..BATCH_HEADER_BYTES - 8], records);
-    head[BATCH_HEADER_BYTES - 8..].copy_from_slice(&sum.to_le_bytes());
+    let sum = checksum(&head[..batch_offset::CHECKSUM], records);
+    head[batch_offset::CHECKSUM..].copy_from_slice(&sum.to_le_bytes());
     bytes.resize(bytes.len().next_multiple_of(8), 0);
 }
 
@@ -166,19 +190,23 @@ impl SegmentHeader {
 
     /// Decodes and checks a header.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
-        let read_field =
-            |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
+        let read_field = |offset: usize| number_at(bytes, offset).ok_or("the file is too short");
 
-        if read_field(0)? != MAGIC {
+        if read_field(header_offset::MAGIC)? != MAGIC {
             return Err("this file is not a log segment".into());
         }
         // Check the version before the checksum, which a newer format may compute differently.
-        if read_field(1)? > VERSION {
+        if read_field(header_offset::VERSION)? > VERSION {
             return Err(Fault::Newer);
         }
-        if read_field(5)? != checksum(&bytes[..40], &[]) {
+        if read_field(header_offset::CHECKSUM)? != checksum(&bytes[..header_offset::CHECKSUM], &[])
+        {
             return Err("the header is damaged".into());
         }
-        Ok(SegmentHeader { disk: read_field(2)?, number: read_field(3)?, salt: read_field(4)? })
+        Ok(SegmentHeader {
+            disk: read_field(header_offset::DISK)?,
+            number: read_field(header_offset::NUMBER)?,
+            salt: read_field(header_offset::SALT)?,
+        })
     }
 }

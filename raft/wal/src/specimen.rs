@@ -8,23 +8,26 @@
 
 use crate::files::Folder;
 use crate::memory::{Change, Journal, MemoryDisk};
-use crate::metadata::Summary;
+use crate::metadata::{Position, Summary};
 use crate::pool::{self, MIN_SEGMENT_BYTES, OpenSegment, Pool};
 use crate::record::{CONTINUES, Record};
 use crate::recovery::Tail;
 use crate::segment::{BATCH_HEADER_BYTES, Segment, SegmentHeader, seal};
 use crate::writer::Writer;
-use raft::core::{Index, Term};
-use std::collections::VecDeque;
+use raft::core::Index;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+
+/// The number of bytes that are compared at once when looking for unsynced ones.
+const COMPARED_BYTES: usize = 64;
 
 /// A log that is being written.
 pub struct SimulatedLog {
     disk: MemoryDisk,
     pool: Arc<Pool>,
     writer: Writer,
-    last: (Index, Term),
+    last: Position,
 }
 
 /// The data that survives a power failure.
@@ -118,7 +121,7 @@ impl SimulatedLog {
             1,
         ));
         let writer = Writer::begin(pool.clone(), fsync)?;
-        Ok(SimulatedLog { disk, pool, writer, last: (0, 0) })
+        Ok(SimulatedLog { disk, pool, writer, last: Position::default() })
     }
 
     /// Resumes a log after a power failure, at the tail that recovery found.
@@ -141,8 +144,9 @@ impl SimulatedLog {
             VecDeque::new(),
             tail.segment + 1,
         );
-        let later = image.segments.iter().rev().filter(|segment| segment.number > tail.segment);
-        later.map(|segment| segment.number).try_for_each(|number| pool.retire(number))?;
+        for segment in image.segments.iter().rev().filter(|segment| segment.number > tail.segment) {
+            pool.retire(segment.number)?;
+        }
 
         let segment = image.segments.iter().find(|segment| segment.number == tail.segment);
         let segment = segment.ok_or_else(|| io::Error::other("the segment does not exist"))?;
@@ -150,7 +154,7 @@ impl SimulatedLog {
         let pool = Arc::new(pool);
         let open = OpenSegment { number: tail.segment, salt: segment.salt, file };
         let writer = Writer::resume(pool.clone(), open, tail, &Summary::default(), fsync)?;
-        Ok(SimulatedLog { disk, pool, writer, last: (0, 0) })
+        Ok(SimulatedLog { disk, pool, writer, last: Position::default() })
     }
 
     /// Writes entries as one batch, and starts the next segment if this one is full.
@@ -160,8 +164,8 @@ impl SimulatedLog {
     pub fn write(&mut self, commands: &[Vec<u8>]) -> io::Result<()> {
         let mut bytes = vec![0; BATCH_HEADER_BYTES];
         for command in commands {
-            self.last = (self.last.0 + 1, 1);
-            Record::Entry { index: self.last.0, term: 1, command: Some(command) }
+            self.last = Position { index: self.last.index + 1, term: 1 };
+            Record::Entry { index: self.last.index, term: 1, command: Some(command) }
                 .encode(&mut bytes);
         }
         self.writer.append(&mut bytes, 0)?;
@@ -180,7 +184,7 @@ impl SimulatedLog {
 
     /// Returns the index of the last entry.
     pub fn last(&self) -> Index {
-        self.last.0
+        self.last.index
     }
 
     /// Returns the number of changes to the disk so far. A power failure can occur after any of
@@ -199,91 +203,106 @@ impl SimulatedLog {
     fn crash_image(&self, changes: usize, survives: &mut dyn FnMut(usize) -> bool) -> CrashImage {
         let state = self.disk.state();
         let journal = state.journal.as_ref().expect("a log's disk records its changes");
+        let (before_failure, after_failure) = journal.changes.split_at(changes);
 
-        // Rewind to the moment of the failure. Name changes are durable immediately, because the
-        // pool syncs each one.
         let mut files = state.contents();
-        let mut names = &state.names;
-        for change in journal.changes[changes..].iter().rev() {
-            match change {
-                Change::Written { file, at, old_bytes } => undo(&mut files[*file], *at, old_bytes),
-                Change::Names(old_names) => names = old_names,
-                Change::Synced(_) => {}
-            }
-        }
-
-        // Rewind each file further, to its last sync.
-        let mut synced = files.clone();
-        let mut is_synced = vec![false; files.len()];
-        for change in journal.changes[..changes].iter().rev() {
-            match change {
-                Change::Synced(file) => is_synced[*file] = true,
-                Change::Written { file, at, old_bytes } if !is_synced[*file] => {
-                    undo(&mut synced[*file], *at, old_bytes)
-                }
-                _ => {}
-            }
-        }
-
-        // Add the unsynced bytes that survive.
+        let names = rewind(&mut files, &state.names, after_failure);
+        let synced = rewind_to_last_sync(&files, before_failure);
         let mut surviving = synced.clone();
         for (surviving, written) in surviving.iter_mut().zip(&files) {
-            surviving.resize(written.len(), 0);
-            // Most of a file is unchanged, and comparing whole blocks is much faster than comparing
-            // bytes.
-            for start in (0..written.len()).step_by(64) {
-                let block = start..written.len().min(start + 64);
-                if surviving[block.clone()] == written[block.clone()] {
-                    continue;
-                }
-                for offset in block {
-                    if surviving[offset] != written[offset] && survives(offset) {
-                        surviving[offset] = written[offset];
-                    }
+            add_surviving_bytes(surviving, written, survives);
+        }
+
+        // Load what survives of each segment, and list the batches that were written to it.
+        let mut segments = Vec::new();
+        let mut written = Vec::new();
+        for (name, &file) in names {
+            let Some(number) = pool::segment_number(name) else { continue };
+            segments.extend(load_segment(number, &surviving[file]));
+            let Some(intact) = load_segment(number, &files[file]) else { continue };
+            for change in before_failure {
+                if let Change::Written { file: written_file, at, .. } = change
+                    && *written_file == file
+                {
+                    written.extend(written_batch(&intact, *at, &synced[file]));
                 }
             }
         }
 
-        let numbered =
-            names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
-        let numbered: Vec<(u64, usize)> = numbered.collect();
-        let load_segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
-            let bytes = files[file].clone();
-            SegmentHeader::decode(&bytes).ok().map(|head| Segment {
-                number,
-                salt: head.salt,
-                bytes,
-            })
-        };
-
-        // Collect the batches that were written before the failure.
-        let mut written: Vec<WrittenBatch> = Vec::new();
-        for (number, file) in &numbered {
-            let Some(intact) = load_segment(&files, (*number, *file)) else { continue };
-            for change in &journal.changes[..changes] {
-                let Change::Written { file: written_file, at, .. } = change else { continue };
-                if let Some(batch) = intact.batch_at(*at).filter(|_| written_file == file) {
-                    let range = *at..*at + BATCH_HEADER_BYTES + batch.records.len();
-                    let bytes = intact.bytes[range.clone()].to_vec();
-                    let synced = synced[*file].get(range) == Some(&bytes[..]);
-                    written.push(WrittenBatch {
-                        number: batch.number,
-                        segment: *number,
-                        begin: *at,
-                        bytes,
-                        synced,
-                    });
-                }
-            }
-        }
         // The same position may have been written several times.
-        written.sort_by_key(|batch| batch.number);
+        written.sort_by_key(|batch: &WrittenBatch| batch.number);
         written.dedup_by_key(|batch| batch.number);
-
-        let segments =
-            numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
         CrashImage { segments, written, last_random: journal.last_random }
     }
+}
+
+/// Undoes the `later` changes, and returns the file names from before them. Name changes count as
+/// durable immediately, because the pool syncs each one.
+fn rewind<'a>(
+    files: &mut [Vec<u8>],
+    mut names: &'a BTreeMap<String, usize>,
+    later: &'a [Change],
+) -> &'a BTreeMap<String, usize> {
+    for change in later.iter().rev() {
+        match change {
+            Change::Written { file, at, old_bytes } => undo(&mut files[*file], *at, old_bytes),
+            Change::Names(old_names) => names = old_names,
+            Change::Synced(_) => {}
+        }
+    }
+    names
+}
+
+/// Returns the contents of each file at its last sync. `changes` are those that produced `files`.
+fn rewind_to_last_sync(files: &[Vec<u8>], changes: &[Change]) -> Vec<Vec<u8>> {
+    let mut synced = files.to_vec();
+    let mut is_synced = vec![false; files.len()];
+    for change in changes.iter().rev() {
+        match change {
+            Change::Synced(file) => is_synced[*file] = true,
+            Change::Written { file, at, old_bytes } if !is_synced[*file] => {
+                undo(&mut synced[*file], *at, old_bytes)
+            }
+            _ => {}
+        }
+    }
+    synced
+}
+
+/// Copies the unsynced bytes that survive from `written` into `file`, which has the synced ones.
+fn add_surviving_bytes(
+    file: &mut Vec<u8>,
+    written: &[u8],
+    survives: &mut dyn FnMut(usize) -> bool,
+) {
+    file.resize(written.len(), 0);
+    // Skip equal blocks. Most of a file is unchanged, and that is much faster than comparing bytes.
+    for start in (0..written.len()).step_by(COMPARED_BYTES) {
+        let block = start..written.len().min(start + COMPARED_BYTES);
+        if file[block.clone()] == written[block.clone()] {
+            continue;
+        }
+        for offset in block {
+            if file[offset] != written[offset] && survives(offset) {
+                file[offset] = written[offset];
+            }
+        }
+    }
+}
+
+/// Returns `None` if the bytes do not start with a valid header.
+fn load_segment(number: u64, bytes: &[u8]) -> Option<Segment> {
+    let head = SegmentHeader::decode(bytes).ok()?;
+    Some(Segment { number, salt: head.salt, bytes: bytes.to_vec() })
+}
+
+/// Returns the batch at an offset, if there is one. `synced` is the segment as of its last sync.
+fn written_batch(intact: &Segment, begin: usize, synced: &[u8]) -> Option<WrittenBatch> {
+    let batch = intact.batch_at(begin)?;
+    let range = begin..begin + BATCH_HEADER_BYTES + batch.records.len();
+    let bytes = intact.bytes[range.clone()].to_vec();
+    let synced = synced.get(range) == Some(&bytes[..]);
+    Some(WrittenBatch { number: batch.number, segment: intact.number, begin, bytes, synced })
 }
 
 fn undo(file: &mut Vec<u8>, offset: usize, old_bytes: &[u8]) {

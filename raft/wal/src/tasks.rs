@@ -12,6 +12,13 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 use tokio::sync::Notify;
 
+/// The limits of the time that a step of the log takes, in microseconds.
+const MIN_STEP_US: u64 = 50;
+const MAX_STEP_US: u64 = 2_000;
+/// One step in this many may take much longer, as on a disk that stalls.
+const STEPS_PER_STALL: u64 = 50;
+const MAX_STALL_US: u64 = 50_000;
+
 /// The log's end of the tasks. Dropping it writes what is left, and ends them.
 pub(crate) struct Tasks {
     log: RefCell<LogThread>,
@@ -63,21 +70,29 @@ impl Drop for Tasks {
     }
 }
 
+/// Does the work of the log thread. It holds `tasks` only between awaits, so that the log can be
+/// dropped while it waits.
 async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notify>) {
-    let state_of =
-        |tasks: Rc<Tasks>| (tasks.requests.borrow().is_empty(), tasks.log.borrow().idle_timeout());
-    while let Some((is_idle, idle_timeout)) = tasks.upgrade().map(state_of) {
+    loop {
+        let Some(current) = tasks.upgrade() else { return };
+        let is_idle = current.requests.borrow().is_empty();
+        let idle_timeout = current.log.borrow().idle_timeout();
+        drop(current);
+
+        // Wait for a request, or for the idle timeout if there is one.
         if is_idle {
+            let deadline = host.now() + idle_timeout.unwrap_or_default();
             tokio::select! {
                 biased;
                 () = has_request.notified() => continue,
-                () = host.sleep_until(host.now() + idle_timeout.unwrap_or_default()), if idle_timeout.is_some() => {}
+                () = host.sleep_until(deadline), if idle_timeout.is_some() => {}
             }
         }
 
-        // One step in 50 may be slow, as on a disk that stalls.
-        let max_delay_us = if host.draw(0..=49) == 0 { 50_000 } else { 2_000 };
-        host.sleep_until(host.now() + Duration::from_micros(host.draw(50..=max_delay_us))).await;
+        // Let the step take some time before it has an effect.
+        let may_stall = host.draw(0..=STEPS_PER_STALL - 1) == 0;
+        let max_us = if may_stall { MAX_STALL_US } else { MAX_STEP_US };
+        host.sleep_until(host.now() + Duration::from_micros(host.draw(MIN_STEP_US..=max_us))).await;
 
         let Some(tasks) = tasks.upgrade() else { return };
         let request = tasks.requests.borrow_mut().pop_front();
@@ -85,12 +100,11 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
     }
 }
 
+/// Does the work of the housekeeper's thread, at random intervals.
 async fn maintain(host: Rc<dyn Host>, tasks: Weak<Tasks>) {
     loop {
-        host.sleep_until(
-            host.now() + Duration::from_millis(host.draw(1..=CHECK_INTERVAL.as_millis() as u64)),
-        )
-        .await;
+        let pause = Duration::from_millis(host.draw(1..=CHECK_INTERVAL.as_millis() as u64));
+        host.sleep_until(host.now() + pause).await;
 
         let Some(tasks) = tasks.upgrade() else { return };
         let mut housekeeper = tasks.housekeeper.borrow_mut();

@@ -61,8 +61,8 @@ pub(crate) struct LogThread {
     pub(crate) committed: Index,
     /// The same index, shared with other threads.
     pub(crate) shared_committed: Arc<AtomicU64>,
-    /// Whether another batch is needed, either to prove that the last one is durable or to record
-    /// the commit index.
+    /// Whether a *marker* is needed: an empty batch that proves that the last one is durable, and
+    /// records the commit index.
     pub(crate) needs_marker: bool,
     /// The first error.
     pub(crate) health: io::Result<()>,
@@ -80,9 +80,11 @@ impl LogThread {
         }
     }
 
-    /// Returns how long to wait for the next request.
+    /// Returns how long to wait for the next request before writing a marker; `None` if no marker
+    /// is needed.
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
-        (self.health.is_ok() && self.needs_marker && self.writer.fsync).then_some(IDLE_TIMEOUT)
+        let awaits_marker = self.health.is_ok() && self.needs_marker && self.writer.fsync;
+        if awaits_marker { Some(IDLE_TIMEOUT) } else { None }
     }
 
     /// Handles a request, or the end of the [idle timeout](Self::idle_timeout).

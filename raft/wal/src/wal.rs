@@ -205,7 +205,7 @@ impl Wal {
 
     /// Returns the index of the last entry, durable or not.
     pub fn last_index(&self) -> Index {
-        self.inner.write_buffer.borrow().metadata.last().0
+        self.inner.write_buffer.borrow().metadata.last_index()
     }
 
     /// Returns the size in bytes of the entries after `index`. Takes a step for each of them.
@@ -307,14 +307,8 @@ impl Store for Wal {
     }
 
     fn snapshot_bytes(&self) -> u64 {
-        self.inner
-            .write_buffer
-            .borrow()
-            .metadata
-            .kept()
-            .newest
-            .as_ref()
-            .map_or(0, |newest| newest.length)
+        let write_buffer = self.inner.write_buffer.borrow();
+        write_buffer.metadata.kept().newest.as_ref().map_or(0, |newest| newest.length)
     }
 }
 

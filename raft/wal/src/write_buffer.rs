@@ -39,7 +39,7 @@ impl WriteBuffer {
     /// Updates the commit index. Returns whether the log thread can be notified immediately. If
     /// not, the committed entries may still be in this buffer, and the next job carries the index.
     pub(crate) fn commit(&mut self, index: Index) -> bool {
-        let last = self.metadata.last().0;
+        let last = self.metadata.last_index();
         if index > last {
             let fault = format!("entry {index} is committed, but the log ends at index {last}");
             self.fault.get_or_insert(fault.into());

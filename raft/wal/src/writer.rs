@@ -50,22 +50,22 @@ impl Writer {
         summary: &Summary,
         fsync: bool,
     ) -> io::Result<Writer> {
-        // Erase the leftovers in reverse order, so that none of them ever directly follows the
-        // log's last batch.
+        // Erase the salt of each leftover batch. Go in reverse order, so that none of them ever
+        // directly follows the log's last batch.
         for leftover in tail.leftovers.iter().rev() {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
 
         // After a failed sync, the operating system may consider these bytes written even though
         // they are not on disk. The only reliable fix is to write them again.
-        let last_segment = tail.unproven.0;
-        let from = tail.unproven.1 as u64;
-        if last_segment == segment.number {
+        let (unproven_segment, from) = tail.unproven;
+        let from = from as u64;
+        if unproven_segment == segment.number {
             rewrite_range(&*segment.file, from, tail.at as u64 - from)?;
         } else {
             // The last batch indicates that the log continues in this segment, which is still
             // empty.
-            rewrite_range(&*pool.open(last_segment)?, from, u64::MAX)?;
+            rewrite_range(&*pool.open(unproven_segment)?, from, u64::MAX)?;
             segment.file.sync()?;
         }
 
@@ -142,7 +142,7 @@ impl Writer {
         let is_first = self.offset == HEAD as u64;
         self.append_durably(|out| summary.encode(out), committed)?;
         if is_first {
-            self.pool.mark_used(self.segment.number, summary.last.0);
+            self.pool.mark_used(self.segment.number, summary.last.index);
         }
         Ok(())
     }
