@@ -2,6 +2,7 @@
 
 use super::{class, row};
 use grader::delivery::export::gradebook::{FilledGradebook, Platform, fill};
+use grader::delivery::export::table::Table;
 use grader::grades::gradebook::Gradebook;
 use grader::grades::record::Status;
 use labs::error::CliError;
@@ -298,4 +299,15 @@ fn every_replaced_value_is_listed() {
     let file = "Student,ID,Section,Lab 2\nA,alice,,2.50\nB,bob,,A-\nD,dave,,4\n";
     let (_, notes) = fill_text(file, Platform::Canvas, &class(), true);
     assert!(notes.contains("was replaced: B (A- → 7.5), D (4 → 0).\n"), "{notes}");
+}
+
+#[test]
+fn a_doubled_quote_is_an_escape_only_in_a_quoted_cell() {
+    for (cell, contents) in [(r#"5""x"#, r#"5""x"#), (r#""5"",x""#, r#"5",x"#)] {
+        let text = format!("{cell},1\nb,2\n");
+        let table = Table::read(text.as_bytes(), |_| true).expect("any table is accepted");
+        assert_eq!(table.row_count(), 2, "{cell}");
+        assert_eq!(table.row(0), [contents, "1"]);
+        assert_eq!(table.row(1), ["b", "2"]);
+    }
 }

@@ -209,8 +209,8 @@ fn split(text: &str, delimiter: char) -> Vec<Line> {
 }
 
 /// Returns whether a quote opens a quoted section, given the text of its cell `before` it. It does
-/// at the start of a cell, and as the second half of a doubled quote.
+/// at the start of a cell and, in a quoted cell, as the second half of a doubled quote.
 fn opens_quote(before: &str) -> bool {
     let before = before.trim_start_matches('\u{feff}');
-    before.is_empty() || before.ends_with('"')
+    before.is_empty() || (before.starts_with('"') && before.ends_with('"'))
 }
