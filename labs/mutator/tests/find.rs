@@ -206,3 +206,12 @@ fn descriptions_omit_comments() {
     assert_eq!(commented, plain);
     assert!(plain.contains(&"without `self.open(\"a://b\");`".to_owned()), "{plain:#?}");
 }
+
+#[test]
+fn literals_at_the_limits_of_u64_have_one_neighbor() {
+    assert_eq!(mutated_bodies("fn f() -> u64 { 0 }"), ["{  }", "{ 1 }"]);
+    assert_eq!(
+        mutated_bodies("fn f() -> u64 { 18_446_744_073_709_551_615 }"),
+        ["{  }", "{ 18446744073709551614 }"]
+    );
+}

@@ -156,15 +156,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 self.replace(Kind::Condition, node, negation.to_string());
             }
             Lit::Int(value) => {
-                if let Ok(number) = value.base10_parse::<u64>() {
-                    self.replace(Kind::OffByOne, node, format!("{}{}", number + 1, value.suffix()));
-                    if let Some(predecessor) = number.checked_sub(1) {
-                        self.replace(
-                            Kind::OffByOne,
-                            node,
-                            format!("{predecessor}{}", value.suffix()),
-                        );
-                    }
+                let Ok(number) = value.base10_parse::<u64>() else { return };
+                for neighbor in [number.checked_add(1), number.checked_sub(1)].into_iter().flatten()
+                {
+                    self.replace(Kind::OffByOne, node, format!("{neighbor}{}", value.suffix()));
                 }
             }
             _ => {}
