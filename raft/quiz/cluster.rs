@@ -5,11 +5,9 @@
 
 use crate::hash;
 use raft::core::{
-    Call, Config, Core, Durability, Effect, Index, Input, Membership, Ms, Req, Role, Saved, Server,
-    Timer, Write,
+    Config, Core, Durability, Effect, Index, Input, Membership, Ms, Role, Saved, Server, Timer,
 };
-use raft::release::Release;
-use raft::storage::{apply, durable};
+use raft::stepping::{Packet, ServerIo};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::ops::RangeInclusive;
@@ -139,10 +137,7 @@ fn sort_by_recipient(effects: &mut [Effect]) {
 }
 
 enum Event {
-    Request {
-        from: Server,
-        req: Req,
-    },
+    Request(Packet<()>),
     Input(Input),
     Sync,
     /// A client, an administrator or a fault intervenes.
@@ -152,11 +147,7 @@ enum Event {
 #[derive(Default)]
 struct QuizServer {
     core: Option<Core>,
-    disk: Saved,
-    unsynced: Vec<Write>,
-    release: Release,
-    /// The requests that have not been answered yet.
-    calls: BTreeMap<Call, (Server, Req)>,
+    io: ServerIo<()>,
 }
 
 struct Cluster<'a> {
@@ -186,11 +177,11 @@ impl Cluster<'_> {
             }
             self.now = now;
             match event {
-                Event::Request { from, req } => {
-                    let calls = &mut self.node(server).calls;
-                    let call = calls.last_key_value().map_or(1, |(last, _)| last + 1);
-                    calls.insert(call, (from, req.clone()));
-                    self.input(server, Input::Request { from, call, req });
+                Event::Request(request) => {
+                    let io = &mut self.node(server).io;
+                    let call = io.calls.iter().next_back().map_or(1, |(last, _)| last + 1);
+                    let input = io.receive(request, call, false);
+                    self.input(server, input);
                 }
                 Event::Input(input) => self.input(server, input),
                 Event::Sync => self.sync(server),
@@ -230,19 +221,18 @@ impl Cluster<'_> {
     }
 
     fn restart(&mut self, server: Server) {
-        let old = self.nodes.remove(&server).unwrap_or_default();
+        // Cancel its timers and syncs, and fail the calls that it has not answered.
+        let crashed = self.nodes.remove(&server).unwrap_or_default().io;
         self.queue.retain(|_, (at, event)| {
             *at != server || !matches!(event, Event::Input(_) | Event::Sync)
         });
-        for (from, req) in old.calls.into_values() {
-            self.fail(from, server, req);
+        for request in crashed.calls.values() {
+            self.fail(request.clone());
         }
-        let mut disk = old.disk;
-        let surviving_writes = self.draw(0..=old.unsynced.len() as u64) as usize;
-        for write in &old.unsynced[..surviving_writes] {
-            apply(&mut disk, write);
-        }
-        self.nodes.insert(server, QuizServer { disk: disk.clone(), ..QuizServer::default() });
+
+        let surviving_writes = self.draw(0..=crashed.unsynced().len() as u64) as usize;
+        let disk = crashed.disk_after_crash(surviving_writes);
+        self.nodes.insert(server, QuizServer { core: None, io: ServerIo::new(disk.clone()) });
         self.run_step(server, Step::Restart(server, self.config.clone(), disk));
     }
 
@@ -267,8 +257,7 @@ impl Cluster<'_> {
     fn perform(&mut self, server: Server, effect: Effect) {
         match effect {
             Effect::Write(write) if self.config.durability == Durability::Real => {
-                self.node(server).unsynced.push(write);
-                self.node(server).release.wrote();
+                self.node(server).io.write(write);
                 self.schedule(1..=15, server, Event::Sync);
             }
             Effect::SetTimer(timer, range) => {
@@ -281,7 +270,7 @@ impl Cluster<'_> {
                 self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
             }
             Effect::Send { .. } | Effect::Reply { .. } => {
-                if let Some(effect) = self.node(server).release.offer(effect) {
+                if let Some(effect) = self.node(server).io.release.offer(effect) {
                     self.send(server, effect);
                 }
             }
@@ -296,49 +285,44 @@ impl Cluster<'_> {
     }
 
     fn sync(&mut self, server: Server) {
-        let QuizServer { disk, unsynced, release, .. } = self.node(server);
-        if unsynced.is_empty() {
+        let io = &mut self.node(server).io;
+        if io.unsynced().is_empty() {
             return;
         }
-        for write in unsynced.drain(..) {
-            apply(disk, &write);
-        }
-        release.synced(release.last_write());
-        let written = Input::Written(durable(disk));
-        self.input(server, written);
-        while let Some(effect) = self.node(server).release.pop() {
+        let durable = io.sync(io.unsynced().len());
+        self.input(server, Input::Written(durable));
+        while let Some(effect) = self.node(server).io.release.pop() {
             self.send(server, effect);
         }
     }
 
     fn send(&mut self, from: Server, effect: Effect) {
-        match effect {
-            Effect::Send { to, req, .. } if self.is_lost(from, to) => self.fail(from, to, req),
-            Effect::Send { to, req, .. } => self.schedule(1..=20, to, Event::Request { from, req }),
-            Effect::Reply { call, rep } => {
-                let Some((to, req)) = self.node(from).calls.remove(&call) else { return };
-                let lost = self.is_lost(from, to);
-                let late = req.replicates() && self.draw(0..=9) == 0;
-                if lost || late {
-                    self.fail(to, from, req.clone());
-                }
-                if !lost {
-                    let delay = if late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
-                    self.schedule(
-                        delay,
-                        to,
-                        Event::Input(Input::Reply { from, req, rep: Some(rep), late }),
-                    );
-                }
-            }
-            _ => {}
+        let Some(packet) = self.node(from).io.packet(from, effect) else { return };
+        let to = packet.to;
+        let is_lost = self.is_lost(from, to);
+        // One in ten replies to replication messages arrives after its call has timed out.
+        let is_late = packet.message.is_reply()
+            && packet.message.request().replicates()
+            && self.draw(0..=9) == 0;
+        if is_lost || is_late {
+            self.fail(packet.clone());
+        }
+        if is_lost {
+            return;
+        }
+
+        let delay = if is_late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
+        if packet.message.is_reply() {
+            self.schedule(delay, to, Event::Input(packet.into_input(0, is_late)));
+        } else {
+            self.schedule(delay, to, Event::Request(packet));
         }
     }
 
-    /// Tells the caller that its call has failed.
-    fn fail(&mut self, caller: Server, from: Server, req: Req) {
-        let failure = Input::Reply { from, req, rep: None, late: false };
-        self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(failure));
+    /// Tells the caller, after the timeout, that the call of this message has failed.
+    fn fail(&mut self, packet: Packet<()>) {
+        let caller = packet.caller();
+        self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(packet.into_failure()));
     }
 
     fn is_lost(&mut self, from: Server, to: Server) -> bool {

@@ -7,6 +7,7 @@
 use crate::core::{
     Config, Core, Durability, Effect, Input, Membership, Role, Saved, Server, Timer,
 };
+use crate::stepping::Packet;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::panic::{catch_unwind, set_hook, take_hook};
@@ -92,7 +93,8 @@ impl TrialCluster {
     /// Passes an input to a server, then delivers all resulting messages.
     fn run(&mut self, server: Server, input: Input) {
         self.pending_inputs.push_back((server, input));
-        let mut confirmed_calls = Vec::new();
+        // All requests so far. A call number is a position in this list.
+        let mut requests: Vec<Packet<()>> = Vec::new();
         for _ in 0..MAX_INPUTS {
             let Some((me, input)) = self.pending_inputs.pop_front() else { return };
             let Some(core) = self.cores.get_mut(&me) else { continue };
@@ -103,16 +105,13 @@ impl TrialCluster {
             for effect in effects {
                 match effect {
                     Effect::Send { to, req, .. } => {
-                        let call = confirmed_calls.len() as u64;
-                        confirmed_calls.push((me, req.clone()));
+                        let call = requests.len() as u64;
+                        requests.push(Packet::request(me, to, req.clone()));
                         self.pending_inputs.push_back((to, Input::Request { from: me, call, req }));
                     }
                     Effect::Reply { call, rep } => {
-                        let (sender, req) = confirmed_calls[call as usize].clone();
-                        self.pending_inputs.push_back((
-                            sender,
-                            Input::Reply { from: me, req, rep: Some(rep), late: false },
-                        ));
+                        let reply = requests[call as usize].clone().into_reply(rep);
+                        self.pending_inputs.push_back((reply.to, reply.into_input(call, false)));
                     }
                     Effect::Settled { result, .. } => self.succeeded = result.is_ok(),
                     Effect::ReadAt { result, .. } => self.succeeded = result.is_ok(),

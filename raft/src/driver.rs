@@ -371,11 +371,7 @@ impl Driver {
 
     fn check(&self, effects: &[Effect]) {
         let request_of = |call: Call| self.calls.get(&call).map(|open| &open.req);
-        if let Err(problem) =
-            sanity::check(self.me, effects, |to| self.peers.contains_key(&to), request_of)
-        {
-            panic!("the core of {} returned invalid output: {problem}", self.me);
-        }
+        sanity::assert_valid(self.me, effects, |to| self.peers.contains_key(&to), request_of);
     }
 
     fn perform(&mut self, effect: Effect) {

@@ -48,6 +48,8 @@ pub mod release;
 mod rpc;
 pub mod sanity;
 mod shared;
+#[doc(hidden)]
+pub mod stepping;
 pub mod storage;
 
 pub use capabilities::{can_change_members, can_read};

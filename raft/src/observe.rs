@@ -32,6 +32,7 @@ use std::collections::BTreeSet;
 pub use effects::synced;
 pub use entries::operation;
 pub use messages::{reply_details, request_details, sent};
+pub(crate) use messages::{reply_sent, request_sent};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

@@ -1,7 +1,7 @@
 //! Holds messages back until the writes before them are durable.
 //!
-//! Used by the driver, both in the simulation and over TCP, and by the labs' state-space
-//! exploration.
+//! Used by the driver, both in the simulation and over TCP, and by the tests that step cores
+//! directly.
 //!
 //! Invariants
 //! - An effect is released only when every write that was issued before it is durable.

@@ -80,6 +80,20 @@ pub fn check<'a>(
     Ok(())
 }
 
+/// Like [`check`], but panics with the description.
+#[doc(hidden)]
+#[track_caller]
+pub fn assert_valid<'a>(
+    me: Server,
+    effects: &[Effect],
+    peers: impl Fn(Server) -> bool,
+    request_of: impl Fn(Call) -> Option<&'a Req>,
+) {
+    if let Err(problem) = check(me, effects, peers, request_of) {
+        panic!("the core of {me} returned invalid output: {problem}");
+    }
+}
+
 /// What a server must not take back, as of the start of a step.
 pub(crate) struct Invariants {
     pub(crate) before: State,

@@ -7,7 +7,7 @@
 
 use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
-use crate::language::{Message, role_word, timer_word};
+use crate::language::{Message, message_name, role_word, timer_word};
 use crate::properties::View;
 use crate::server::{Caller, Packet, snapshot_data};
 use crate::states::States;
@@ -98,11 +98,11 @@ impl ScriptWriter {
             Action::Duplicate(index) => {
                 // The copy got the reply, so no caller waits for the one that stays in flight.
                 let number = self.message("repeat", states, row, index);
-                self.in_flight[number].caller = Caller::Gone;
+                self.in_flight[number].tag = Caller::Gone;
             }
             Action::Fail(index) => {
                 let number = self.message("fail", states, row, index);
-                self.in_flight[number].caller = Caller::TimedOut;
+                self.in_flight[number].tag = Caller::TimedOut;
             }
         }
     }
@@ -141,7 +141,7 @@ impl ScriptWriter {
     fn abandon_calls(&mut self, crashed: Server) {
         for packet in &mut self.in_flight {
             if packet.from == crashed && matches!(packet.message, Message::Request(_)) {
-                packet.caller = Caller::Gone;
+                packet.tag = Caller::Gone;
             }
         }
     }
@@ -150,7 +150,7 @@ impl ScriptWriter {
     /// among those in flight in the script.
     fn message(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
         let packet = states.packet(states.in_flight(row)[index as usize]);
-        let is_timed_out = |packet: &Packet| packet.caller == Caller::TimedOut;
+        let is_timed_out = |packet: &Packet| packet.tag == Caller::TimedOut;
         // If several messages match, the older ones were lost.
         let is_same_message = |other: &Packet| {
             (other.from, other.to, &other.message, is_timed_out(other))
@@ -162,13 +162,8 @@ impl ScriptWriter {
             .rposition(is_same_message)
             .expect("every message in flight was sent");
 
-        let key_of = |packet: &Packet| (packet.from, packet.to, packet.topic());
-        let earlier_count =
-            self.in_flight[..number].iter().filter(|other| key_of(other) == key_of(packet)).count();
-        let ordinal =
-            if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
-        let topic = packet.topic().word();
-        self.lines.push(format!("{verb} {}->{} {topic}{ordinal}", packet.from, packet.to));
+        let name = message_name(&self.in_flight, &self.in_flight[number]);
+        self.lines.push(format!("{verb} {name}"));
         number
     }
 }

@@ -2,20 +2,20 @@
 //! become durable.
 //!
 //! It drives a core the way the driver does: it passes inputs to the core, writes to the disk, and
-//! sends messages once [`Release`] permits it. Unlike the driver, it keeps its complete state in a
-//! single value that can be copied, compared and hashed.
+//! sends messages once the writes before them are durable. Unlike the driver, it keeps its complete
+//! state in a single value that can be copied, compared and hashed.
 //!
 //! It does not depend on other servers' states, and counts no events.
 
-use crate::language::{Message, Topic};
+use crate::language::Message;
 use crate::properties::PropertyViolation;
 use raft::core::{
-    Call, Config, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Snap,
-    Term, Timer, Write,
+    Config, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Snap, Term,
+    Timer,
 };
 use raft::isolated_core::TestedCore;
-use raft::release::Release;
-use raft::{sanity, storage};
+use raft::stepping::{self, ServerIo};
+use raft::storage;
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHasher;
 use std::hash::{Hash, Hasher};
@@ -24,23 +24,20 @@ use std::hash::{Hash, Hasher};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServerState {
     pub(crate) core: TestedCore,
-    release: Release,
-    /// The state that is guaranteed to survive a crash.
-    pub(crate) disk: Saved,
-    /// Writes that are not durable yet, and whether each was the last of its step.
-    pub(crate) unsynced: Vec<(Write, bool)>,
+    pub(crate) io: ServerIo<Caller>,
+    /// The numbers of unsynced writes that a sync can cover. A sync always ends with a whole step.
+    pub(crate) sync_points: Vec<usize>,
     /// The timers that are running.
     pub(crate) timers: SortedMap<Timer, ()>,
-    /// Requests that the server has not replied to.
-    calls: SortedMap<Call, (Server, Req, Caller)>,
     /// The highest index delivered to the service since it started.
     pub(crate) delivered_index: Index,
 }
 
 /// The state of the caller that a reply is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Caller {
     /// The caller is waiting.
+    #[default]
     Waiting,
     /// The call has timed out, but the caller still accepts the reply.
     TimedOut,
@@ -48,20 +45,8 @@ pub(crate) enum Caller {
     Gone,
 }
 
-/// A message in flight.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Packet {
-    pub(crate) from: Server,
-    pub(crate) to: Server,
-    pub(crate) message: Message,
-    pub(crate) caller: Caller,
-}
-
-impl Packet {
-    pub(crate) fn topic(&self) -> Topic {
-        Topic::from_request(self.message.request())
-    }
-}
+/// A message in flight, tagged with the state of its caller.
+pub(crate) type Packet = stepping::Packet<Caller>;
 
 /// An event that affects one server.
 #[derive(Clone, Debug)]
@@ -120,11 +105,9 @@ impl ServerState {
         let (core, effects) = TestedCore::restore(context.me, context.config.clone(), disk.clone());
         let server = ServerState {
             core,
-            release: Release::default(),
-            disk,
-            unsynced: Vec::new(),
+            io: ServerIo::new(disk),
+            sync_points: Vec::new(),
             timers: SortedMap::default(),
-            calls: SortedMap::default(),
             delivered_index: 0,
         };
 
@@ -138,11 +121,7 @@ impl ServerState {
     /// Returns the result of an event.
     pub(crate) fn next_state(&self, context: ServerContext<'_>, event: &Event<'_>) -> Outcome {
         if let Event::Crash(keep) = event {
-            let mut disk = self.disk.clone();
-            for (write, _) in &self.unsynced[..*keep] {
-                storage::apply(&mut disk, write);
-            }
-            return ServerState::start(context, disk);
+            return ServerState::start(context, self.io.disk_after_crash(*keep));
         }
         let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
         let mut context = EventContext { context, out };
@@ -153,22 +132,17 @@ impl ServerState {
 
     /// Returns the callers that are still waiting for a reply from this server.
     pub(crate) fn callers(&self) -> Vec<Server> {
-        let pending_calls = self.calls.values().filter(|(_, _, caller)| *caller != Caller::Gone);
-        pending_calls.map(|(from, ..)| *from).collect()
+        let awaited = self.io.calls.values().filter(|request| request.tag != Caller::Gone);
+        awaited.map(|request| request.from).collect()
     }
 
     /// Returns a hash of everything that is observable: the state, log, disk and deliveries.
     pub(crate) fn observable(&self) -> u64 {
         let mut hasher = FxHasher::default();
         let core = (self.core.state(), self.core.log());
-        (core, &self.disk, &self.unsynced, self.delivered_index).hash(&mut hasher);
+        let disk = (&self.io.disk, self.io.unsynced(), &self.sync_points);
+        (core, disk, self.delivered_index).hash(&mut hasher);
         hasher.finish()
-    }
-
-    /// Returns the possible numbers of writes that a sync can cover. A sync always ends on a step
-    /// boundary.
-    pub(crate) fn sync_points(&self) -> impl Iterator<Item = usize> + '_ {
-        self.unsynced.iter().zip(1..).filter(|((_, last), _)| *last).map(|(_, number)| number)
     }
 }
 
@@ -177,11 +151,7 @@ impl EventContext<'_> {
         let server = &mut self.out.server;
         match event {
             Event::Arrives(packet) => self.receive(packet),
-            Event::Fails(packet) => {
-                let from = if packet.from == self.context.me { packet.to } else { packet.from };
-                let req = packet.message.request().clone();
-                self.step(Input::Reply { from, req, rep: None, late: false });
-            }
+            Event::Fails(packet) => self.step(Packet::clone(packet).into_failure()),
             Event::Timer(timer) => {
                 server.timers.remove(timer);
                 self.step(Input::Timer(*timer));
@@ -201,9 +171,9 @@ impl EventContext<'_> {
             Event::Transfer(to) => self.step(Input::Transfer { id: 0, to: Some(*to) }),
             Event::Sync(writes) => self.sync(*writes),
             Event::PeerCrashed(peer) => {
-                let peer_calls = server.calls.values_mut().filter(|(from, ..)| from == peer);
-                for (_, _, caller) in peer_calls {
-                    *caller = Caller::Gone;
+                for request in server.io.calls.values_mut().filter(|request| request.from == *peer)
+                {
+                    request.tag = Caller::Gone;
                 }
             }
             // Already handled in `next_state`.
@@ -212,36 +182,19 @@ impl EventContext<'_> {
     }
 
     fn receive(&mut self, packet: &Packet) {
-        let from = packet.from;
-        match packet.message.clone() {
-            Message::Request(req) => {
-                let calls = &mut self.out.server.calls;
-                let call = (0..).find(|call| !calls.contains_key(call)).unwrap_or(0);
-                calls.insert(call, (from, req.clone(), packet.caller));
-                self.step(Input::Request { from, call, req });
-            }
-            Message::Reply(req, rep) => {
-                let late = packet.caller == Caller::TimedOut;
-                self.step(Input::Reply { from, req, rep: Some(rep), late });
-            }
-        }
+        let io = &mut self.out.server.io;
+        let free_call = (0..).find(|call| !io.calls.contains_key(call)).unwrap_or(0);
+        let input = io.receive(packet.clone(), free_call, packet.tag == Caller::TimedOut);
+        self.step(input);
     }
 
     fn step(&mut self, input: Input) {
-        let ServerContext { me, .. } = self.context;
-        let server = &mut self.out.server;
-        let mut effects = Vec::new();
-        let before = server.core.state();
-        // A leader may send a message to a server in the same step in which it removes that server.
-        let mut peers = server.core.membership().others(me);
-        server.core.step(input, &mut effects);
-        let after = server.core.state();
+        let me = self.context.me;
+        let ServerState { core, io, .. } = &mut self.out.server;
+        let before = core.state();
+        let effects = io.checked_step(me, core, |core, effects| core.step(input, effects));
+        let after = core.state();
 
-        let request_of = |call: Call| server.calls.get(&call).map(|(_, req, _)| req);
-        peers.extend(server.core.membership().others(me));
-        if let Err(problem) = sanity::check(me, &effects, |to| peers.contains(&to), request_of) {
-            panic!("the core of {me} returned invalid output: {problem}");
-        }
         if after.term < before.term || after.commit_index < before.commit_index {
             let message = format!(
                 "{me} regressed from term {} and commit index {} to term {} and commit index {}",
@@ -254,23 +207,20 @@ impl EventContext<'_> {
     }
 
     fn perform(&mut self, effects: Vec<Effect>) {
-        let first = self.out.server.unsynced.len();
+        let earlier_writes = self.out.server.io.unsynced().len();
         for effect in effects {
             let server = &mut self.out.server;
             match effect {
                 Effect::SetTimer(timer, _) => drop(server.timers.insert(timer, ())),
                 Effect::StopTimer(timer) => drop(server.timers.remove(&timer)),
                 Effect::Write(write) if self.context.config.durability == Durability::Assumed => {
-                    storage::apply(&mut server.disk, &write);
+                    storage::apply(&mut server.io.disk, &write);
                 }
-                Effect::Write(write) => {
-                    server.release.wrote();
-                    server.unsynced.push((write, false));
-                }
+                Effect::Write(write) => server.io.write(write),
                 Effect::Apply { index, .. } => self.record_delivery(index),
                 Effect::Restore(snap) => self.record_restore(&snap),
                 effect @ (Effect::Send { .. } | Effect::Reply { .. }) => {
-                    if let Some(effect) = server.release.offer(effect) {
+                    if let Some(effect) = server.io.release.offer(effect) {
                         self.send(effect);
                     }
                 }
@@ -281,12 +231,9 @@ impl EventContext<'_> {
             }
         }
 
-        // Mark the step's last write, because a sync ends only at the end of a step.
-        let unsynced = &mut self.out.server.unsynced;
-        if unsynced.len() > first
-            && let Some((_, last)) = unsynced.last_mut()
-        {
-            *last = true;
+        let writes = self.out.server.io.unsynced().len();
+        if writes > earlier_writes {
+            self.out.server.sync_points.push(writes);
         }
     }
 
@@ -316,32 +263,23 @@ impl EventContext<'_> {
     /// Completes a sync of the first `writes` writes.
     fn sync(&mut self, writes: usize) {
         let server = &mut self.out.server;
-        for (write, _) in server.unsynced.drain(..writes) {
-            storage::apply(&mut server.disk, &write);
+        let durable = server.io.sync(writes);
+        server.sync_points.retain(|point| *point > writes);
+        for point in &mut server.sync_points {
+            *point -= writes;
         }
-        server.release.synced(writes as u64);
-        let durable = storage::durable(&server.disk);
+
         self.step(Input::Written(durable));
-        while let Some(effect) = self.out.server.release.pop() {
+        while let Some(effect) = self.out.server.io.release.pop() {
             self.send(effect);
         }
-        self.out.server.release.rebase();
     }
 
     fn send(&mut self, effect: Effect) {
-        let from = self.context.me;
-        let packet = match effect {
-            Effect::Send { to, req, .. } => {
-                Packet { from, to, message: Message::Request(req), caller: Caller::Waiting }
-            }
-            Effect::Reply { call, rep } => {
-                let Some((to, req, caller)) = self.out.server.calls.remove(&call) else { return };
-                Packet { from, to, message: Message::Reply(req, rep), caller }
-            }
-            _ => return,
-        };
+        let io = &mut self.out.server.io;
+        let Some(packet) = io.packet(self.context.me, effect) else { return };
         if self.context.config.durability == Durability::Real
-            && let Some(message) = unsupported_claim(&self.out.server.disk, &packet)
+            && let Some(message) = unsupported_claim(&io.disk, &packet)
         {
             self.report_violation("honest messages", "Figure 2", message);
         }

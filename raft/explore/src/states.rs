@@ -231,7 +231,7 @@ impl States {
                 out.push(Action::Duplicate(index));
             }
             if remaining(row, FAILURES) > 0
-                && packet.caller == Caller::Waiting
+                && packet.tag == Caller::Waiting
                 && packet.message.request().replicates()
             {
                 out.push(Action::Fail(index));
@@ -309,20 +309,19 @@ impl States {
     fn message(&mut self, next: &mut Vec<u32>, action: Action, index: u8) -> (usize, EventKey) {
         let offset = SERVERS_OFFSET + self.servers.len() + index as usize;
         let number = next[offset];
-        let (from, to) = (self.packet(number).from, self.packet(number).to);
+        let to = self.packet(number).to;
         match action {
             Action::Fail(_) => {
                 spend(next, FAILURES);
                 let timed_out_packet =
-                    Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
-                let caller =
-                    if matches!(timed_out_packet.message, Message::Request(_)) { from } else { to };
+                    Packet { tag: Caller::TimedOut, ..self.packet(number).clone() };
+                let caller = timed_out_packet.caller();
                 next[offset] = self.packets.insert_full(timed_out_packet).0 as u32;
                 (self.index_of(caller), EventKey::Fails(number))
             }
             Action::Duplicate(_) => {
                 spend(next, DUPLICATES);
-                let copy = Packet { caller: Caller::Gone, ..self.packet(number).clone() };
+                let copy = Packet { tag: Caller::Gone, ..self.packet(number).clone() };
                 next[offset] = self.packets.insert_full(copy).0 as u32;
                 (self.index_of(to), EventKey::Arrives(number))
             }
@@ -416,7 +415,7 @@ impl States {
     fn can_arrive(&self, number: u32) -> bool {
         let packet = self.packet(number);
         match &packet.message {
-            Message::Reply(..) if packet.caller == Caller::Gone => false,
+            Message::Reply(..) if packet.tag == Caller::Gone => false,
             Message::Request(Req::Append(args)) if args.is_bare() => self.heartbeats,
             Message::Request(_) | Message::Reply(..) => true,
         }
@@ -445,7 +444,7 @@ impl States {
             match packet.message {
                 Message::Reply(..) if packet.to == crashed => drop(next.remove(index)),
                 Message::Request(_) if packet.from == crashed => {
-                    let orphan = Packet { caller: Caller::Gone, ..packet.clone() };
+                    let orphan = Packet { tag: Caller::Gone, ..packet.clone() };
                     next[index] = self.packets.insert_full(orphan).0 as u32;
                 }
                 _ => {}

@@ -28,14 +28,14 @@ pub(crate) struct Summary {
 
 impl Summary {
     pub(crate) fn new(server: &ServerState, config: &Config) -> Summary {
-        let view = View::from_core(&*server.core, &server.disk, config);
+        let view = View::from_core(&*server.core, &server.io.disk, config);
         Summary {
             can_snapshot: server.delivered_index > view.log.base.0,
             view,
             delivered_index: server.delivered_index,
             timers: server.timers.iter().map(|(timer, ())| *timer).collect(),
-            sync_points: server.sync_points().collect(),
-            unsynced_count: server.unsynced.len(),
+            sync_points: server.sync_points.clone(),
+            unsynced_count: server.io.unsynced().len(),
             voters: server.core.membership().voters().iter().copied().collect(),
             callers: server.callers(),
             observable_hash: server.observable(),

@@ -61,37 +61,34 @@ impl fmt::Display for Input {
 /// the request and the request itself.
 pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Option<Event> {
     match (effect, answers) {
-        (Effect::Send { to, req, .. }, _) => {
-            let votes_for = matches!(req, Req::Vote(_) | Req::VoteNow(_)).then_some(me);
-            let kind = req.kind();
-            let term = req.term();
-            let details = request_details(req);
-            Some(Event::Send { kind, to: *to, term, votes_for, match_index: None, says: details })
-        }
-        (Effect::Reply { rep, .. }, Some((to, req))) => {
-            let votes_for = match (req, rep) {
-                (Req::Vote(args) | Req::VoteNow(args), Rep::Vote(rep)) if rep.granted => {
-                    Some(args.candidate)
-                }
-                _ => None,
-            };
-            let details = reply_details(req, rep);
-            let match_index = match details {
-                Some(Says::Agree(index)) => Some(index),
-                _ => None,
-            };
-
-            Some(Event::Send {
-                kind: rep.kind(),
-                to,
-                term: rep.term(),
-                votes_for,
-                match_index,
-                says: details,
-            })
-        }
+        (Effect::Send { to, req, .. }, _) => Some(request_sent(me, *to, req)),
+        (Effect::Reply { rep, .. }, Some((to, req))) => Some(reply_sent(to, req, rep)),
         _ => None,
     }
+}
+
+pub(crate) fn request_sent(me: Server, to: Server, req: &Req) -> Event {
+    let votes_for = match req {
+        Req::Vote(_) | Req::VoteNow(_) => Some(me),
+        _ => None,
+    };
+    let says = request_details(req);
+    Event::Send { kind: req.kind(), to, term: req.term(), votes_for, match_index: None, says }
+}
+
+pub(crate) fn reply_sent(to: Server, req: &Req, rep: &Rep) -> Event {
+    let votes_for = match (req, rep) {
+        (Req::Vote(args) | Req::VoteNow(args), Rep::Vote(rep)) if rep.granted => {
+            Some(args.candidate)
+        }
+        _ => None,
+    };
+    let says = reply_details(req, rep);
+    let match_index = match says {
+        Some(Says::Agree(index)) => Some(index),
+        _ => None,
+    };
+    Event::Send { kind: rep.kind(), to, term: rep.term(), votes_for, match_index, says }
 }
 
 /// Returns the details that `Send` and `Recv` record about a request if no other event contains

@@ -59,7 +59,7 @@ impl Cluster {
 
     /// Delivers all messages between these servers. The others stay in flight.
     pub(crate) fn exchange(&mut self, servers: Set) -> ScenarioResult {
-        self.deliver_until(&|packet| packet.is_among(servers), &|_| false).map(drop)
+        self.deliver_until(&|packet| servers.has_ends_of(packet), &|_| false).map(drop)
     }
 
     /// Lets a leader exchange messages with `followers` until `done` holds. `goal` completes the
@@ -73,7 +73,7 @@ impl Cluster {
     ) -> ScenarioResult {
         let servers = followers | Set::of([leader]);
         for _ in 0..MAX_HEARTBEATS {
-            if self.deliver_until(&|packet| packet.is_among(servers), done)? {
+            if self.deliver_until(&|packet| servers.has_ends_of(packet), done)? {
                 return Ok(());
             }
             self.fail_lost_calls()?;
@@ -140,7 +140,8 @@ impl Cluster {
     pub(crate) fn campaign(&mut self, candidate: Server, voters: Set, role: Role) -> Reached {
         let servers = voters | Set::of([candidate]);
         let is_ballot = |packet: &Packet| {
-            packet.is_among(servers) && matches!(packet.req, Req::PreVote(_) | Req::Vote(_))
+            servers.has_ends_of(packet)
+                && matches!(packet.message.request(), Req::PreVote(_) | Req::Vote(_))
         };
         for _ in 0..MAX_ATTEMPTS {
             let term = self.state(candidate).term;

@@ -1,7 +1,7 @@
 //! The servers of a row: cores that are stepped directly, their timers, and their messages.
 //!
-//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster without a trace can be forked,
-//! so rows share the steps that they have in common.
+//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster
+//! without a trace can be forked, so rows share the steps that they have in common.
 
 use crate::endless::LastExchange;
 use crate::service::Service;
@@ -9,12 +9,13 @@ use crate::set::{Members, Set, position};
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
-    ChangeError, Config, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
+    ChangeError, Config, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Req, Role,
     Saved, Server, State, Term, Timer,
 };
 use raft::isolated_core::{AnyCore, TestedCore};
-use raft::observe::{sent, synced};
+use raft::observe::synced;
 use raft::release::Release;
+use raft::stepping::{self, Message};
 use raft::{sanity, storage};
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::collections::VecDeque;
@@ -27,26 +28,8 @@ const CALL_TIMEOUT_MS: Ms = 100;
 /// The maximum number of messages at one instant. The reference solution needs a few hundred.
 const MAX_MESSAGES: u32 = 20_000;
 
-/// A message in flight: a request, or the reply to it.
-#[derive(Clone)]
-pub(crate) struct Packet {
-    pub(crate) from: Server,
-    pub(crate) to: Server,
-    pub(crate) req: Req,
-    pub(crate) rep: Option<Rep>,
-    /// Its `Send` record.
-    pub(crate) stamp: Option<Stamp>,
-}
-
-impl Packet {
-    pub(crate) fn is_among(&self, servers: Set) -> bool {
-        servers.contains(self.from) && servers.contains(self.to)
-    }
-
-    fn caller(&self) -> Server {
-        if self.rep.is_some() { self.to } else { self.from }
-    }
-}
+/// A message in flight, tagged with its `Send` record if there is a trace.
+pub(crate) type Packet = stepping::Packet<Option<Stamp>>;
 
 /// What a server has told its service.
 #[derive(Clone, Copy, Default)]
@@ -87,7 +70,8 @@ struct Node {
 struct PendingSync {
     durable: Durable,
     messages: Vec<Effect>,
-    request: Option<(Server, Req)>,
+    /// The request that the step handled, unless it has been answered.
+    request: Option<Packet>,
 }
 
 /// What has happened before a row starts.
@@ -341,13 +325,11 @@ impl Cluster {
 
     /// Reports a call as failed.
     pub(crate) fn fail(&mut self, lost: Packet) -> ScenarioResult {
-        let caller = lost.caller();
-        let from = if caller == lost.from { lost.to } else { lost.from };
-        self.step(caller, Input::Reply { from, req: lost.req, rep: None, late: false }, None)
+        self.step(lost.caller(), lost.into_failure(), None)
     }
 
     pub(crate) fn lose(&mut self, packet: Packet) {
-        if packet.req.replicates() {
+        if packet.message.request().replicates() {
             self.world.lost_calls.push_back((self.world.now + CALL_TIMEOUT_MS, packet));
         }
     }
@@ -363,34 +345,32 @@ impl Cluster {
     }
 
     fn deliver_as(&mut self, packet: Packet, late: bool) -> ScenarioResult {
-        let is_lost_vote = self.world.loses_votes && matches!(packet.req, Req::Vote(_));
-        if is_lost_vote || !packet.is_among(self.world.connected) {
+        let is_lost_vote =
+            self.world.loses_votes && matches!(packet.message.request(), Req::Vote(_));
+        if is_lost_vote || !self.world.connected.has_ends_of(&packet) {
             self.lose(packet);
             return Ok(());
         }
-        self.world.burst.add(&packet.req);
+        self.world.burst.add(packet.message.request());
         // Only the end of an endless exchange is worth copying.
-        if self.world.burst.count > MAX_MESSAGES / 2 && packet.rep.is_some() {
+        if self.world.burst.count > MAX_MESSAGES / 2 && packet.message.is_reply() {
             self.world.last_reply = Some(Box::new(packet.clone()));
         }
         if self.world.burst.count > MAX_MESSAGES {
             return Err(self.endless_exchange(&packet));
         }
-        let Packet { from, to, req, rep, stamp } = packet;
-        let input = match rep {
-            None => Input::Request { from, call: self.world.last_id, req },
-            Some(_) => Input::Reply { from, req, rep, late },
-        };
-        self.step(to, input, stamp)
+        let (to, stamp) = (packet.to, packet.tag);
+        self.step(to, packet.into_input(self.world.last_id, late), stamp)
     }
 
     fn endless_exchange(&self, packet: &Packet) -> Expectation {
-        let Packet { from, to, req, rep, .. } = self.world.last_reply.as_deref().unwrap_or(packet);
+        let packet = self.world.last_reply.as_deref().unwrap_or(packet);
+        let Packet { from, to, .. } = packet;
         let message = format!(
             "{to} and {from} were still exchanging messages after {MAX_MESSAGES} messages without \
              a timer or a request."
         );
-        let Some(rep) = rep else {
+        let Message::Reply(req, rep) = &packet.message else {
             let witnesses = self.witnesses(Set::of([*from, *to]));
             return unmet("§5.3", message, "The exchange should end.", witnesses);
         };
@@ -403,16 +383,18 @@ impl Cluster {
         let before = (self.state(me), self.answers(me));
         let mut effects = std::mem::take(&mut self.effects);
         let request = match &input {
-            Input::Request { from, req, .. } => Some((*from, req.clone())),
+            Input::Request { from, req, .. } => Some(Packet::request(*from, me, req.clone())),
             _ => None,
         };
-        let (servers, id) = (self.world.servers, self.world.last_id);
+
+        // Step the core. It may reply only to the request of this step, whose number is `last_id`.
+        let (servers, last_id) = (self.world.servers, self.world.last_id);
+        let request_of = |call| match &request {
+            Some(request) if call == last_id => Some(request.message.request()),
+            _ => None,
+        };
         let check = |effects: &[Effect]| {
-            let request_of = |call| request.as_ref().filter(|_| call == id).map(|(_, req)| req);
-            if let Err(problem) = sanity::check(me, effects, |to| servers.contains(to), request_of)
-            {
-                panic!("the core of {me} returned invalid output: {problem}");
-            }
+            sanity::assert_valid(me, effects, |to| servers.contains(to), request_of);
         };
         match &mut self.trace {
             Some(trace) => trace.step(me, &input, cause, &mut effects, &check),
@@ -473,7 +455,7 @@ impl Cluster {
         &mut self,
         me: Server,
         effects: &mut Vec<Effect>,
-        mut request: Option<(Server, Req)>,
+        mut request: Option<Packet>,
     ) -> Option<PendingSync> {
         let mut release = Release::default();
         // Messages also wait for the writes of earlier steps.
@@ -528,19 +510,13 @@ impl Cluster {
         Some(PendingSync { durable: storage::durable(self.disk(me)), messages, request })
     }
 
-    fn send(&mut self, from: Server, effect: Effect, request: &mut Option<(Server, Req)>) {
-        let stamp = self.trace.as_ref().and_then(|trace| {
-            let event = sent(from, &effect, request.as_ref().map(|(to, req)| (*to, req)))?;
-            Some(trace.record(from, event))
-        });
-        let (to, req, rep) = match effect {
-            Effect::Send { to, req, .. } => (to, req, None),
-            Effect::Reply { rep, .. } => {
-                let Some((to, req)) = request.take() else { return };
-                (to, req, Some(rep))
-            }
-            _ => return,
+    fn send(&mut self, from: Server, effect: Effect, request: &mut Option<Packet>) {
+        let Some(mut packet) = Packet::from_effect(from, effect, |_| request.take()) else {
+            return;
         };
-        self.world.packets.push_back(Packet { from, to, req, rep, stamp });
+        if let Some(trace) = &self.trace {
+            packet.tag = Some(trace.record(from, packet.send_event()));
+        }
+        self.world.packets.push_back(packet);
     }
 }

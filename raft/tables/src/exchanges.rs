@@ -8,6 +8,7 @@ use crate::service::{Service, command};
 use crate::set::{S1, S2, S3, Set};
 use crate::{Part, Row, slowness};
 use raft::core::{Config, Entry, Hard, Index, Log, Rep, Role, Saved, Snap, Term, Timer};
+use raft::stepping::Message;
 use scenario::{Expectation, ScenarioResult};
 
 /// Faults hit the messages with entries, a commit index or a chunk, up to this one.
@@ -181,7 +182,7 @@ impl Case {
                 continue;
             };
 
-            if packet.to == S2 && packet.req.replicates() {
+            if packet.to == S2 && packet.message.request().replicates() {
                 count += 1;
                 held.extend(self.send(cluster, packet, count)?);
             } else {
@@ -276,9 +277,9 @@ fn intercept_reply(cluster: &mut Cluster, request: Packet) -> Result<Vec<Packet>
 /// Delivers a message. If it proves nothing new about the log of s2, a command follows, because
 /// that makes a leader look for entries to commit.
 fn deliver_to_leader(cluster: &mut Cluster, packet: Packet) -> ScenarioResult {
-    let is_refusal = match packet.rep {
-        Some(Rep::Append(reply)) => !reply.success,
-        Some(Rep::Install(reply)) => !reply.installed,
+    let is_refusal = match packet.message {
+        Message::Reply(_, Rep::Append(reply)) => !reply.success,
+        Message::Reply(_, Rep::Install(reply)) => !reply.installed,
         _ => false,
     };
     cluster.deliver(packet)?;

@@ -9,6 +9,7 @@ use crate::cluster::{Cluster, Packet, Past};
 use crate::set::{S1, S2, S3, S4, S5, Set};
 use crate::{Part, Row};
 use raft::core::{Rep, Req, Role, Server, State, Term, Timer};
+use raft::stepping::Message;
 use scenario::{Expectation, ScenarioResult, unmet};
 use tracecheck_judge::Witness;
 
@@ -95,7 +96,8 @@ impl Kind {
         }
     }
 
-    fn includes(self, req: &Req) -> bool {
+    fn includes(self, packet: &Packet) -> bool {
+        let req = packet.message.request();
         match self {
             Kind::PreVote { .. } => matches!(req, Req::PreVote(_)),
             Kind::Vote { .. } => matches!(req, Req::Vote(_)),
@@ -153,9 +155,8 @@ impl Case {
     fn play(self, cluster: &mut Cluster) -> ScenarioResult {
         self.first_term(cluster)?;
         self.send_request(cluster)?;
-        let is_request = |packet: &Packet| {
-            (packet.from, packet.to) == (S1, S2) && self.kind.includes(&packet.req)
-        };
+        let is_request =
+            |packet: &Packet| (packet.from, packet.to) == (S1, S2) && self.kind.includes(packet);
         let mut late = cluster.take(&is_request);
         if !self.is_request_late {
             late = self.replies_to(late, cluster)?;
@@ -202,7 +203,7 @@ impl Case {
     fn send_request(self, cluster: &mut Cluster) -> ScenarioResult {
         let (s2, helpers) = (Set::of([S2]), Set::of([S3, S4]));
         let is_sent = |cluster: &Cluster| {
-            cluster.world.packets.iter().any(|sent| sent.to == S2 && self.kind.includes(&sent.req))
+            cluster.world.packets.iter().any(|sent| sent.to == S2 && self.kind.includes(sent))
         };
         cluster.lose_all();
         match self.kind {
@@ -228,8 +229,8 @@ impl Case {
             }
             Kind::Chunk { is_last: false } => cluster.lead_until(S1, s2, "send a chunk", &is_sent),
             Kind::Chunk { is_last: true } => {
-                let is_installed = |packet: &Packet| match packet.rep {
-                    Some(Rep::Install(reply)) => reply.installed,
+                let is_installed = |packet: &Packet| match packet.message {
+                    Message::Reply(_, Rep::Install(reply)) => reply.installed,
                     _ => false,
                 };
                 cluster.lead_until(S1, s2, "send s2 its snapshot", &|cluster| {
@@ -258,7 +259,7 @@ impl Case {
             cluster.deliver(request)?;
         }
         let replies = cluster.take(&|packet| {
-            packet.from == S2 && packet.rep.is_some() && self.kind.includes(&packet.req)
+            packet.from == S2 && packet.message.is_reply() && self.kind.includes(packet)
         });
         if replies.is_empty() {
             let message = "s1 did not send that request, or s2 did not reply to it.";
@@ -325,7 +326,7 @@ impl Case {
         if is_leader {
             cluster.fire(S1, Timer::Heartbeat)?;
         }
-        cluster.deliver_until(&|packet| packet.is_among(Set::of([S1, S3])), &|cluster| {
+        cluster.deliver_until(&|packet| Set::of([S1, S3]).has_ends_of(packet), &|cluster| {
             decision(cluster, before).is_some()
         })?;
 
@@ -397,7 +398,8 @@ fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Ex
     cluster.deliver(reply)?;
 
     let mut sent = cluster.world.packets.iter().skip(in_flight);
-    let is_leaders = |packet: &Packet| matches!(packet.req, Req::Append(_) | Req::Install(_));
+    let is_leaders =
+        |packet: &Packet| matches!(packet.message.request(), Req::Append(_) | Req::Install(_));
     let problem = if cluster.state(S1) != before && decision(cluster, before).is_none() {
         "changed its state"
     } else if before.role != Role::Leader && !cluster.is_leader(S1) && sent.any(is_leaders) {

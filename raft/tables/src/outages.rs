@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row};
 use raft::core::{Ms, Rep, Role};
+use raft::stepping::Message;
 use scenario::{ScenarioResult, unmet};
 
 /// Long enough for 2,000 failed calls to a server, and for more than 500 failed elections.
@@ -99,7 +100,7 @@ fn snapshot(cluster: &mut Cluster, ms: Ms, has_first_chunk: bool) -> ScenarioRes
             "send s3 anything that it lacks",
             &|cluster| {
                 let mut packets = cluster.world.packets.iter();
-                packets.any(|packet| matches!(packet.rep, Some(Rep::Install(_))))
+                packets.any(|packet| matches!(packet.message, Message::Reply(_, Rep::Install(_))))
                     || cluster.log_end(S3) == cluster.log_end(S1)
             },
         )?;

@@ -1,6 +1,7 @@
 //! Small sets of servers, and configurations made of them.
 
 use raft::core::{Index, Log, Membership, Server};
+use raft::stepping::Packet;
 use scenario::list;
 use std::fmt;
 use std::ops::{BitAnd, BitOr, Sub};
@@ -27,6 +28,11 @@ impl Set {
 
     pub(crate) fn contains(self, server: Server) -> bool {
         self.0 & bit(server) != 0
+    }
+
+    /// Returns whether the set contains both the sender and the receiver of a message.
+    pub(crate) fn has_ends_of<T>(self, packet: &Packet<T>) -> bool {
+        self.contains(packet.from) && self.contains(packet.to)
     }
 
     pub(crate) fn len(self) -> u32 {

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, Packet, Past};
 use crate::set::{Members, S1, S2, S3, Set};
 use crate::{Part, Row};
 use raft::core::{Config, Ms, Req, Role, Timer};
+use raft::stepping::Message;
 use scenario::{ScenarioResult, unmet};
 
 /// Less than the shortest election timeout, and so also less than `quorum_check`.
@@ -40,7 +41,7 @@ fn delay_replies(cluster: &mut Cluster, has_checked: bool) -> ScenarioResult {
 
     let deadline = cluster.world.now + SILENCE_MS;
     loop {
-        cluster.deliver_until(&|packet| packet.rep.is_none(), &|_| false)?;
+        cluster.deliver_until(&|packet| !packet.message.is_reply(), &|_| false)?;
         if !cluster.is_leader(S1) {
             return Err(unmet(
                 "thesis §6.2",
@@ -119,7 +120,7 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
     let first = (S1, cluster.world.last_id + 1);
     for _ in 0..MAX_LATENCY_MS / 10 {
         cluster.read(S1)?;
-        for reply in cluster.take(&|packet| packet.rep.is_some()) {
+        for reply in cluster.take(&|packet| packet.message.is_reply()) {
             cluster.deliver(reply)?;
         }
         if !cluster.world.unanswered.contains(&first) {
@@ -128,7 +129,7 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
 
         let deadline = cluster.world.now + 10;
         while cluster.tick(deadline)? {}
-        cluster.deliver_until(&|packet| packet.rep.is_none(), &|_| false)?;
+        cluster.deliver_until(&|packet| !packet.message.is_reply(), &|_| false)?;
     }
     Err(unmet(
         "thesis §6.4",
@@ -202,5 +203,5 @@ fn pass_one_entry(cluster: &mut Cluster) -> ScenarioResult {
 }
 
 fn carries_entry(packet: &Packet) -> bool {
-    packet.rep.is_none() && matches!(&packet.req, Req::Append(args) if !args.entries.is_empty())
+    matches!(&packet.message, Message::Request(Req::Append(args)) if !args.entries.is_empty())
 }

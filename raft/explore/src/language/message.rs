@@ -1,24 +1,18 @@
 //! Messages between cores and their names in scripts.
 
-use raft::core::{Rep, Req};
+use raft::core::Req;
+pub use raft::stepping::Message;
+use raft::stepping::Packet;
 
-/// A message between two cores. A reply contains the request that it belongs to.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Message {
-    Request(Req),
-    Reply(Req, Rep),
-}
-
-impl Message {
-    /// Returns the request: either the message itself or the one that it replies to.
-    pub fn request(&self) -> &Req {
-        let (Message::Request(req) | Message::Reply(req, _)) = self;
-        req
-    }
-
-    /// Returns whether the message asks a server to change its log or snapshot.
-    pub fn is_replication(&self) -> bool {
-        matches!(self, Message::Request(Req::Append(_) | Req::Install(_)))
+/// Returns the name in scripts of `packet`, which is an element of `packets`: its link, its topic,
+/// and its position among such messages unless it is the oldest. For example, `s1->s2 vote 2`.
+pub fn message_name<T>(packets: &[Packet<T>], packet: &Packet<T>) -> String {
+    let kind_of = |packet: &Packet<T>| (packet.from, packet.to, Topic::of(packet));
+    let older = packets.iter().take_while(|other| !std::ptr::eq(*other, packet));
+    let name = format!("{}->{} {}", packet.from, packet.to, Topic::of(packet).word());
+    match older.filter(|other| kind_of(other) == kind_of(packet)).count() {
+        0 => name,
+        count => format!("{name} {}", count + 1),
     }
 }
 
@@ -47,6 +41,11 @@ impl Topic {
         Topic::Install,
         Topic::TimeoutNow,
     ];
+
+    /// Returns the topic of a message in flight.
+    pub fn of<T>(packet: &Packet<T>) -> Topic {
+        Topic::from_request(packet.message.request())
+    }
 
     /// Returns the topic of a request and its reply.
     pub fn from_request(req: &Req) -> Topic {

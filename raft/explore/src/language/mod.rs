@@ -6,7 +6,7 @@ mod parse;
 pub mod step;
 pub mod words;
 
-pub use message::{Message, Topic};
+pub use message::{Message, Topic, message_name};
 pub use parse::ScriptError;
 pub use step::Script;
 pub use words::{role_word, timer_word};

@@ -4,6 +4,7 @@ use super::message::Topic;
 use raft::core::{
     Index, Input, Membership, NotLeader, Role, Saved, Server, Term, Timer, UnsafeMode,
 };
+use raft::stepping::Packet;
 use raftlab_types::sorted::SortedMap;
 
 /// Selects messages in flight.
@@ -15,6 +16,14 @@ pub struct Selector {
     pub topic: Option<Topic>,
     /// The position among the matching messages; 0 is the oldest.
     pub position: usize,
+}
+
+impl Selector {
+    /// Returns whether a message has this link and topic, whatever its position.
+    pub fn matches<T>(&self, packet: &Packet<T>) -> bool {
+        (packet.from, packet.to) == (self.from, self.to)
+            && self.topic.is_none_or(|topic| topic.includes(Topic::of(packet)))
+    }
 }
 
 /// Directed links between servers. Each direction can be cut separately.

@@ -116,7 +116,7 @@ impl World {
         reason: &str,
     ) -> ScenarioResult {
         let last_request = self.packets.iter().rev().find_map(|packet| match &packet.message {
-            Message::Request(Req::PreVote(args) | Req::Vote(args)) if packet.matches(link) => {
+            Message::Request(Req::PreVote(args) | Req::Vote(args)) if link.matches(packet) => {
                 Some(args)
             }
             _ => None,
@@ -152,7 +152,7 @@ impl World {
     }
 
     pub(super) fn expect_nothing(&self, link: &Selector, reason: &str) -> ScenarioResult {
-        if !self.packets.iter().any(|packet| packet.matches(link)) {
+        if !self.packets.iter().any(|packet| link.matches(packet)) {
             return Ok(());
         }
         let message = format!("A message from {} to {} has already been sent.", link.from, link.to);

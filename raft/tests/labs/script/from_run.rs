@@ -4,7 +4,7 @@
 //! position among those in flight. Messages that never arrived are dropped, unless an identical one
 //! may still arrive or their call times out later.
 
-use super::message::{Message, Topic};
+use super::message::{Message, message_name};
 use super::required_copies::RequiredCopies;
 use super::step::Script;
 use super::words::timer_word;
@@ -119,7 +119,11 @@ fn preamble(servers: usize, config: &Config) -> String {
 /// interchangeable.
 pub(super) type MessageKey = (Server, Server, Vec<u8>);
 
-pub(super) fn key(from: Server, to: Server, message: &Message) -> MessageKey {
+pub(super) fn key_of(packet: &Packet) -> MessageKey {
+    key(packet.from, packet.to, &packet.message)
+}
+
+fn key(from: Server, to: Server, message: &Message) -> MessageKey {
     let bytes = match message {
         Message::Request(req) => encode(&(req, None::<u8>)),
         Message::Reply(req, rep) => encode(&(req, Some(rep))),
@@ -150,17 +154,12 @@ fn failed_request(me: Server, input: &Input) -> Option<MessageKey> {
 
 /// Returns the request that a message belongs to.
 fn call_of(packet: &Packet) -> MessageKey {
-    let (caller, peer) = match packet.message {
-        Message::Request(_) => (packet.from, packet.to),
-        Message::Reply(..) => (packet.to, packet.from),
-    };
-    key(caller, peer, &Message::Request(packet.message.request().clone()))
+    key(packet.caller(), packet.callee(), &Message::Request(packet.message.request().clone()))
 }
 
 /// Returns how many identical messages are in flight.
 fn count_in_flight(world: &World, expected_key: &MessageKey) -> usize {
-    let has_same_key =
-        |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
+    let has_same_key = |packet: &&Packet| key_of(packet) == *expected_key;
     world.packets.iter().filter(has_same_key).count()
 }
 
@@ -211,10 +210,7 @@ impl ScriptBuilder {
     fn is_lost(&self, world: &World, input: &RecordedInput) -> bool {
         let RecordedInput::Input(me, input) = input else { return false };
         arriving_message(*me, input).is_some_and(|expected_key| {
-            !world
-                .packets
-                .iter()
-                .any(|packet| key(packet.from, packet.to, &packet.message) == expected_key)
+            !world.packets.iter().any(|packet| key_of(packet) == expected_key)
         })
     }
 
@@ -235,9 +231,8 @@ impl ScriptBuilder {
 
     fn input(&mut self, world: &World, me: Server, input: &Input) -> String {
         let packet = |expected_key: &MessageKey, late: bool| {
-            let has_same_key = |packet: &&Packet| {
-                key(packet.from, packet.to, &packet.message) == *expected_key && packet.late == late
-            };
+            let has_same_key =
+                |packet: &&Packet| key_of(packet) == *expected_key && packet.tag.late == late;
             world.packets.iter().find(has_same_key)
         };
         let description = match input {
@@ -252,15 +247,19 @@ impl ScriptBuilder {
                     "deliver"
                 };
                 let matching = packet(&key, late).or_else(|| packet(&key, !late));
-                matching.map(|packet| format!("{verb} {}", message_name(world, packet)))
+                matching.map(|packet| format!("{verb} {}", message_name(&world.packets, packet)))
             }
             // The message may be either the request or the reply.
             Input::Reply { rep: None, .. } => {
                 let call = failed_request(me, input).expect("the input is a failed call");
                 self.pending_failures.entry(call.clone()).and_modify(|left| *left -= 1);
-                let mut call_packets =
-                    world.packets.iter().filter(|packet| !packet.late && call_of(packet) == call);
-                call_packets.next().map(|packet| format!("fail {}", message_name(world, packet)))
+                let mut call_packets = world
+                    .packets
+                    .iter()
+                    .filter(|packet| !packet.tag.late && call_of(packet) == call);
+                call_packets
+                    .next()
+                    .map(|packet| format!("fail {}", message_name(&world.packets, packet)))
             }
             Input::Timer(timer) => Some(format!("timeout {me} {}", timer_word(*timer))),
             Input::Propose { command, .. } => {
@@ -271,8 +270,8 @@ impl ScriptBuilder {
             }
             Input::Joined { server } => Some(format!("joined {me} {server}")),
             Input::Written(durable) => world.real.get(&me).and_then(|real| {
-                let (writes, total_writes) = real.writes_until(durable)?;
-                Some(if writes == total_writes {
+                let writes = real.writes_until(durable)?;
+                Some(if writes == real.unsynced() {
                     format!("sync {me}")
                 } else {
                     format!("sync {me} writes={writes}")
@@ -293,12 +292,12 @@ impl ScriptBuilder {
         let mut lines = Vec::new();
         let mut index = 0;
         while let Some(packet) = world.packets.get(index) {
-            let key = key(packet.from, packet.to, &packet.message);
+            let key = key_of(packet);
             let call = call_of(packet);
             let must_fail = self.pending_failures.get(&call).is_some_and(|left| *left > 0);
             let has_late_packet =
-                || world.packets.iter().any(|other| other.late && call_of(other) == call);
-            let is_awaited = if !packet.late && (must_fail || has_late_packet()) {
+                || world.packets.iter().any(|other| other.tag.late && call_of(other) == call);
+            let is_awaited = if !packet.tag.late && (must_fail || has_late_packet()) {
                 must_fail || self.required_copies.arrives_after(self.position, &key)
             } else {
                 count_in_flight(world, &key)
@@ -307,30 +306,12 @@ impl ScriptBuilder {
             if is_awaited {
                 index += 1;
             } else {
-                lines.push(format!("drop {}", message_name(world, packet)));
+                lines.push(format!("drop {}", message_name(&world.packets, packet)));
                 world.packets.remove(index);
             }
         }
         lines
     }
-}
-
-/// Returns a message's name in scripts.
-pub(super) fn message_name(world: &World, packet: &Packet) -> String {
-    let topic = Topic::from_request(packet.message.request());
-    let has_same_key = |other: &&Packet| {
-        (other.from, other.to) == (packet.from, packet.to)
-            && Topic::from_request(other.message.request()) == topic
-    };
-    let earlier_count = world
-        .packets
-        .iter()
-        .take_while(|other| !std::ptr::eq(*other, packet))
-        .filter(has_same_key)
-        .count();
-    let ordinal =
-        if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
-    format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
 
 /// Returns the bytes as text if a script can express them, that is, if they are words separated by
@@ -350,9 +331,9 @@ fn stored_data(saved: &Saved) -> impl PartialEq + '_ {
 /// Returns how many unsynced writes survived a crash.
 fn surviving_writes(world: &World, me: Server, saved: &Saved) -> usize {
     let Some(real) = world.real.get(&me) else { return 0 };
-    let mut disk = real.disk.clone();
+    let mut disk = real.io.disk.clone();
     let mut surviving_count = 0;
-    for (number, write) in (1..).zip(real.pending_writes()) {
+    for (number, write) in (1..).zip(real.io.unsynced()) {
         storage::apply(&mut disk, write);
         if stored_data(&disk) == stored_data(saved) {
             surviving_count = number;

@@ -2,9 +2,7 @@
 //!
 //! This module does not judge the run.
 
-use super::from_run::message_name;
-use super::message::Message;
-use super::network::OpenCall;
+use super::message::{Message, message_name};
 use super::peer_indexes::{PeerIndexes, find_peer_indexes};
 use super::real::RealServer;
 use super::words::{role_word, timer_word};
@@ -111,14 +109,14 @@ impl Moment {
         let capture_message = |packet: &Packet| {
             let (title, fields) = describe_message(&packet.message);
             MessageMoment {
-                id: packet.stamp.map(|stamp| stamp.to_string()),
+                id: packet.tag.stamp.map(|stamp| stamp.to_string()),
                 from: packet.from.to_string(),
                 to: packet.to.to_string(),
-                link: message_name(world, packet),
+                link: message_name(&world.packets, packet),
                 title,
                 says: fields,
-                answers: matches!(packet.message, Message::Reply(..)),
-                late: packet.late,
+                answers: packet.message.is_reply(),
+                late: packet.tag.late,
                 orphan: is_orphan(world, packet),
             }
         };
@@ -143,16 +141,16 @@ fn is_orphan(world: &World, packet: &Packet) -> bool {
         Some(real) => real.host.recorder().last().is_some_and(|last| last.inc == call.inc),
         None => world.scripted.contains_key(&packet.to),
     };
-    !packet.call.is_none_or(is_known)
+    !packet.tag.call.is_none_or(is_known)
 }
 
 fn unanswered_calls(world: &World, from: Server, real: &RealServer) -> Vec<CallMoment> {
     let lost_calls = real.awaited_calls.iter().filter(|call| !world.can_be_answered(call));
-    let capture_call = |call: &OpenCall| CallMoment {
+    let capture_call = |call: &Packet| CallMoment {
         from: from.to_string(),
         to: call.to.to_string(),
-        link: call.link(from, &real.awaited_calls),
-        title: describe_request(&call.req).0,
+        link: message_name(&real.awaited_calls, call),
+        title: describe_request(call.message.request()).0,
     };
     lost_calls.map(capture_call).collect()
 }
@@ -175,7 +173,7 @@ fn state(world: &World, real: &RealServer) -> ServerState {
         commit: state.commit_index,
         snapshot: log.base().0,
         log: log.entries().iter().map(|entry| (entry.term, describe_entry(entry))).collect(),
-        disk: (world.config.durability == Durability::Real).then(|| capture_disk(&real.disk)),
+        disk: (world.config.durability == Durability::Real).then(|| capture_disk(&real.io.disk)),
         unsynced: real.unsynced(),
         timers: real.timers.iter().copied().map(timer_word).collect(),
         members: world.config.members.then(|| describe_members(real.core.membership())),

@@ -3,39 +3,9 @@
 //! While a leader is waiting for the reply to a replication message, it sends little else. If that
 //! reply can no longer arrive, only a timeout unblocks the leader: `timeout s1->s2`.
 
-use super::message::Topic;
 use super::step::{LinkSet, Selector};
-use super::world::World;
-use labrpc::schema::Stamp;
-use raft::core::{Input, Req, Server};
+use super::world::{Packet, World};
 use scenario::ScenarioResult;
-
-/// A replication message whose sender has not received a reply yet.
-pub(super) struct OpenCall {
-    /// The trace record of the message.
-    pub(super) stamp: Option<Stamp>,
-    pub(super) to: Server,
-    pub(super) req: Req,
-}
-
-impl OpenCall {
-    fn matches(&self, link: &Selector) -> bool {
-        self.to == link.to
-            && link.topic.is_none_or(|topic| topic.includes(Topic::from_request(&self.req)))
-    }
-
-    /// Returns the call's name in scripts, which depends on the sender's other pending calls.
-    pub(super) fn link(&self, from: Server, calls: &[OpenCall]) -> String {
-        let topic = Topic::from_request(&self.req);
-        let is_same_kind =
-            |other: &&OpenCall| other.to == self.to && Topic::from_request(&other.req) == topic;
-        let earlier_count =
-            calls.iter().take_while(|other| other.stamp != self.stamp).filter(is_same_kind).count();
-        let ordinal =
-            if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
-        format!("{from}->{} {}{ordinal}", self.to, topic.word())
-    }
-}
 
 impl World {
     /// Times out the oldest matching call, so that its sender considers the message lost. If a
@@ -44,7 +14,7 @@ impl World {
         self.require_running(link.from)?;
         let awaited =
             &mut self.real.get_mut(&link.from).expect("the server is running").awaited_calls;
-        let mut matching = awaited.iter().enumerate().filter(|(_, call)| call.matches(link));
+        let mut matching = awaited.iter().enumerate().filter(|(_, call)| link.matches(call));
         let Some((position, _)) = matching.nth(link.position) else {
             let message =
                 format!("{} is not waiting for such a reply from {}.", link.from, link.to);
@@ -52,22 +22,25 @@ impl World {
                           index or a snapshot.";
             return Err(self.impossible_step(message, advice, link.from));
         };
-        let OpenCall { stamp, to, req } = awaited.remove(position);
-        for packet in self.packets.iter_mut().filter(|packet| packet.call == stamp) {
-            packet.late = true;
+
+        let request = awaited.remove(position);
+        let call = request.tag.call;
+        for packet in self.packets.iter_mut().filter(|packet| packet.tag.call == call) {
+            packet.tag.late = true;
         }
-        if let Some(callee) = self.real.get_mut(&to) {
-            callee.mark_timed_out(stamp);
+        if let Some(callee) = self.real.get_mut(&link.to) {
+            callee.mark_timed_out(call);
         }
-        self.step(link.from, Input::Reply { from: to, req, rep: None, late: false }, None);
+        self.step(link.from, request.into_failure(), None);
         Ok(())
     }
 
     /// Returns whether a reply can still arrive: the message or the reply is in flight, or the
     /// other server has not replied yet.
-    pub(super) fn can_be_answered(&self, call: &OpenCall) -> bool {
-        self.packets.iter().any(|packet| packet.call == call.stamp)
-            || self.real.get(&call.to).is_some_and(|callee| callee.owes_reply(call.stamp))
+    pub(super) fn can_be_answered(&self, request: &Packet) -> bool {
+        let call = request.tag.call;
+        self.packets.iter().any(|packet| packet.tag.call == call)
+            || self.real.get(&request.to).is_some_and(|callee| callee.owes_reply(call))
     }
 
     /// Disconnects or heals these links.

@@ -1,21 +1,18 @@
 //! A server that runs the code under test, driven by a script: a core, its disk and its timers.
 
-use super::message::Message;
-use super::network::OpenCall;
-use super::world::Packet;
+use super::world::{Packet, Tag, record_send};
 use labrpc::schema::Stamp;
 use labrpc::{Host, decode, encode};
 use labrpc_sim::Sim;
 use raft::core::{
     Call, ChangeError, Config, Durability, Durable, Effect, Index, Input, Membership, NotLeader,
-    Req, Saved, Server, Term, Timer, Write,
+    Req, Saved, Server, Term, Timer,
 };
 use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
-use raft::observe::{Observer, Step, sent, synced};
-use raft::release::Release;
-use raft::sanity;
+use raft::observe::{Observer, Step, synced};
+use raft::stepping::ServerIo;
 use raft::storage::{Storage, apply};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 pub(super) struct RealServer {
@@ -25,16 +22,14 @@ pub(super) struct RealServer {
     config: Config,
     pub(super) core: Box<dyn AnyCore>,
     observer: Observer,
-    release: Release,
+    pub(super) io: ServerIo<Tag>,
+    /// The simulated disk, which receives the same writes as `io`.
     storage: Storage,
     skip_redundant: bool,
     /// The requests for votes and pre-votes since the election timer last fired.
     campaign: Vec<(Server, Req)>,
-    /// Writes that no `sync` line has covered: their numbers, and the durable state that results
-    /// from them.
-    unsynced: VecDeque<(u64, Durable, Write)>,
-    /// The state that is guaranteed to survive a crash.
-    pub(super) disk: Saved,
+    /// For each unsynced write, the state that is durable once a sync has covered it.
+    durable_after: Vec<Durable>,
     /// The number of writes covered by a `sync` line with `writes=`. It is tracked here because the
     /// simulated disk can only sync all writes at once.
     partially_synced: usize,
@@ -49,20 +44,8 @@ pub(super) struct RealServer {
     pub(super) proposal_answer: Option<Result<(Index, Term), NotLeader>>,
     /// The answer to the last membership change or leadership transfer request.
     pub(super) change_answer: Option<Result<(), ChangeError>>,
-    /// Requests that the server has not replied to.
-    calls: BTreeMap<Call, PendingRequest>,
     /// Replication messages that are awaiting a reply, oldest first.
-    pub(super) awaited_calls: Vec<OpenCall>,
-}
-
-/// A request that the server has received.
-struct PendingRequest {
-    from: Server,
-    req: Req,
-    /// The trace record of the request.
-    call: Option<Stamp>,
-    /// Whether the call has timed out.
-    late: bool,
+    pub(super) awaited_calls: Vec<Packet>,
 }
 
 impl RealServer {
@@ -85,6 +68,7 @@ impl RealServer {
                 storage.sync().await.expect("the simulated disk does not fail");
             }
         }
+
         let disk = storage.image().clone();
         let (core, mut effects) = sim.on_sync(me.into(), || match scenario::connect(sim.seed()) {
             Some(core) => start_isolated(me, &config, &disk, true, core),
@@ -96,70 +80,59 @@ impl RealServer {
         let observer =
             Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &disk, &effects, host.recorder());
-        let (release, unsynced, timers, armed, calls, awaited_calls) = Default::default();
-        let sim = sim.clone();
-        let partially_synced = 0;
-        let proposal_answer = None;
-        let change_answer = None;
-        let last_leader = None;
+
         let mut real = RealServer {
             me,
-            sim,
+            sim: sim.clone(),
             host,
             config,
             core,
             observer,
-            release,
+            io: ServerIo::new(disk),
             storage,
             skip_redundant,
             campaign: Vec::new(),
-            unsynced,
-            disk,
-            partially_synced,
-            timers,
-            armed,
-            last_leader,
+            durable_after: Vec::new(),
+            partially_synced: 0,
+            timers: BTreeSet::new(),
+            armed: BTreeSet::new(),
+            last_leader: None,
             step_count: 0,
-            proposal_answer,
-            change_answer,
-            calls,
-            awaited_calls,
+            proposal_answer: None,
+            change_answer: None,
+            awaited_calls: Vec::new(),
         };
         real.perform(effects, packets);
         real
     }
 
-    /// Passes a request to the server, which will reply with this call number.
-    pub(super) fn handle_request(
-        &mut self,
-        number: Call,
-        packet: &Packet,
-        req: Req,
-        packets: &mut Vec<Packet>,
-    ) {
-        let Packet { from, stamp, call, late, .. } = *packet;
-        if packet.message.is_replication() {
-            self.last_leader = Some((from, req.term()));
+    /// Passes a message to the server. A request gets the call number `number`.
+    pub(super) fn receive(&mut self, packet: Packet, number: Call, packets: &mut Vec<Packet>) {
+        let Tag { stamp, call, late } = packet.tag;
+        if packet.message.is_reply() {
+            self.finish_call(call);
+        } else if packet.message.is_replication() {
+            self.last_leader = Some((packet.from, packet.message.request().term()));
         }
-        self.calls.insert(number, PendingRequest { from, req: req.clone(), call, late });
-        self.step(Input::Request { from, call: number, req }, stamp, packets);
+        let input = self.io.receive(packet, number, late);
+        self.step(input, stamp, packets);
     }
 
     /// Returns whether the server has received the request but not replied yet.
     pub(super) fn owes_reply(&self, call: Option<Stamp>) -> bool {
-        self.calls.values().any(|pending| pending.call == call)
+        self.io.calls.values().any(|request| request.tag.call == call)
     }
 
     /// Marks a request as timed out on the caller's side.
     pub(super) fn mark_timed_out(&mut self, call: Option<Stamp>) {
-        for pending in self.calls.values_mut().filter(|pending| pending.call == call) {
-            pending.late = true;
+        for request in self.io.calls.values_mut().filter(|request| request.tag.call == call) {
+            request.tag.late = true;
         }
     }
 
     /// Stops waiting for the reply to a message.
     pub(super) fn finish_call(&mut self, call: Option<Stamp>) {
-        self.awaited_calls.retain(|open| open.stamp != call);
+        self.awaited_calls.retain(|request| request.tag.call != call);
     }
 
     /// Passes an input to the core. Inputs and effects are serialized, as for a core in another
@@ -170,23 +143,17 @@ impl RealServer {
             self.armed.clear();
             self.step_count += 1;
         }
+
         let before = self.core.state();
-        // A leader may send a message to a server in the same step in which it removes that server.
-        let mut peers = self.core.membership().others(self.me);
-        let mut effects = Vec::new();
-        self.sim.on_sync(self.me.into(), || self.core.step(&input, &mut effects));
-        let mut effects: Vec<Effect> =
-            decode(&encode(&effects)).expect("effects can be serialized");
-        let request_of = |call: Call| self.calls.get(&call).map(|pending| &pending.req);
-        peers.extend(self.core.membership().others(self.me));
-        if let Err(problem) = sanity::check(self.me, &effects, |to| peers.contains(&to), request_of)
-        {
-            panic!("the core of {} returned invalid output: {problem}", self.me);
-        }
+        let mut effects = self.io.checked_step(self.me, &mut self.core, |core, effects| {
+            self.sim.on_sync(self.me.into(), || core.step(&input, effects));
+            *effects = decode(&encode(&*effects)).expect("effects can be serialized");
+        });
         if self.skip_redundant {
             remove_repeated_writes(self.storage.image(), &mut effects);
             self.remove_repeated_requests(&input, &mut effects);
         }
+
         let after = self.core.state();
         let membership = self.core.membership();
         let log = self.core.log();
@@ -221,92 +188,63 @@ impl RealServer {
                 }
                 Effect::StopTimer(timer) => drop(self.timers.remove(&timer)),
                 Effect::Write(write) => {
-                    let durable = self.storage.write(write.clone());
-                    let number = self.release.wrote();
-                    self.unsynced.push_back((number, durable, write));
-                    if self.config.durability == Durability::Assumed {
-                        self.release.synced(number);
-                    }
+                    self.durable_after.push(self.storage.write(write.clone()));
+                    self.io.write(write);
+                }
+                effect if self.config.durability == Durability::Assumed => {
+                    self.emit(effect, packets)
                 }
                 effect => {
-                    if let Some(effect) = self.release.offer(effect) {
-                        self.send(effect, packets);
+                    if let Some(effect) = self.io.release.offer(effect) {
+                        self.emit(effect, packets);
                     }
                 }
             }
         }
     }
 
-    fn send(&mut self, effect: Effect, packets: &mut Vec<Packet>) {
-        let call = match &effect {
-            Effect::Reply { call, .. } => self.calls.remove(call),
-            _ => None,
-        };
-        let event =
-            sent(self.me, &effect, call.as_ref().map(|pending| (pending.from, &pending.req)));
-        let stamp = event.map(|event| self.host.recorder().record(event, None, None));
-        let from = self.me;
-        match (effect, call) {
-            (Effect::Send { to, req, .. }, _) => {
-                if req.replicates() {
-                    self.awaited_calls.push(OpenCall { stamp, to, req: req.clone() });
+    /// Stores an answer or sends a message, once it no longer waits for a write.
+    fn emit(&mut self, effect: Effect, packets: &mut Vec<Packet>) {
+        match effect {
+            Effect::Answer { result, .. } => self.proposal_answer = Some(result),
+            Effect::Settled { result, .. } => self.change_answer = Some(result),
+            effect => {
+                let Some(mut packet) = self.io.packet(self.me, effect) else { return };
+                record_send(&mut packet, self.host.recorder());
+                if !packet.message.is_reply() && packet.message.request().replicates() {
+                    self.awaited_calls.push(packet.clone());
                 }
-                let message = Message::Request(req);
-                packets.push(Packet { from, to, stamp, call: stamp, message, late: false });
+                packets.push(packet);
             }
-            (Effect::Reply { rep, .. }, Some(PendingRequest { from: to, req, call, late })) => {
-                packets.push(Packet {
-                    from,
-                    to,
-                    stamp,
-                    call,
-                    message: Message::Reply(req, rep),
-                    late,
-                });
-            }
-            (Effect::Answer { result, .. }, _) => self.proposal_answer = Some(result),
-            (Effect::Settled { result, .. }, _) => self.change_answer = Some(result),
-            _ => {}
         }
     }
 
-    /// Returns the writes that are not durable.
-    pub(super) fn pending_writes(&self) -> impl Iterator<Item = &Write> {
-        self.unsynced.iter().map(|(_, _, write)| write)
-    }
-
-    /// Returns how many writes a sync must cover to make this state durable, and the total number
-    /// of pending writes.
-    pub(super) fn writes_until(&self, durable: &Durable) -> Option<(usize, usize)> {
-        let index = self.unsynced.iter().rposition(|(_, reached, _)| reached == durable)?;
-        Some((index + 1, self.unsynced.len()))
+    /// Returns how many writes a sync must cover to make this state durable.
+    pub(super) fn writes_until(&self, durable: &Durable) -> Option<usize> {
+        Some(self.durable_after.iter().rposition(|reached| reached == durable)? + 1)
     }
 
     /// Returns the number of writes that are not durable.
     pub(super) fn unsynced(&self) -> usize {
-        self.unsynced.len()
+        self.io.unsynced().len()
     }
 
     /// Makes the first `writes` writes durable, or all of them.
     pub(super) async fn sync(&mut self, writes: Option<usize>, packets: &mut Vec<Packet>) {
-        let count = writes.unwrap_or(usize::MAX).min(self.unsynced.len());
-        let mut last = None;
-        for (number, durable, write) in self.unsynced.drain(..count) {
-            apply(&mut self.disk, &write);
-            last = Some((number, durable));
-        }
-        let Some((upto, durable)) = last else { return };
-        if self.unsynced.is_empty() {
+        let count = writes.unwrap_or(usize::MAX).min(self.unsynced());
+        let Some(durable) = self.durable_after.drain(..count).next_back() else { return };
+        self.io.sync(count);
+        if self.unsynced() == 0 {
             self.storage.sync().await.expect("the simulated disk does not fail");
             self.partially_synced = 0;
         } else {
             self.partially_synced += count;
         }
-        self.release.synced(upto);
+
         self.host.recorder().record(synced(&durable), None, None);
         self.step(Input::Written(durable), None, packets);
-        while let Some(effect) = self.release.pop() {
-            self.send(effect, packets);
+        while let Some(effect) = self.io.release.pop() {
+            self.emit(effect, packets);
         }
     }
 

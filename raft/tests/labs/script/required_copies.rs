@@ -2,133 +2,133 @@
 //! that every arrival can be replayed. A message that the network duplicated, or that never
 //! arrived, is indistinguishable from any other with the same content.
 
-use super::from_run::{MessageKey, arriving_message, key};
-use super::message::Message;
+use super::from_run::{MessageKey, arriving_message, key_of};
+use super::world::{Packet, Tag};
 use crate::record::{RecordedInput, RecordedStep};
-use raft::core::{Call, Durability, Durable, Effect, Input, Req, Saved, Server};
-use raft::release::Release;
+use raft::core::{Durability, Durable, Effect, Input, Saved, Server};
+use raft::stepping::ServerIo;
 use raft::storage;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
-/// For each message, the positions in the run at which it is sent or arrives, and how many copies
-/// must be in flight just before each position.
-pub(super) struct RequiredCopies(BTreeMap<MessageKey, Vec<(usize, usize)>>);
+/// For each message, the points in the run at which it is sent or arrives, in order.
+pub(super) struct RequiredCopies(BTreeMap<MessageKey, Vec<Point>>);
+
+/// A point at which a message is sent or arrives.
+struct Point {
+    /// The position in the run.
+    position: usize,
+    is_arrival: bool,
+    /// The number of copies that must be in flight just before it. Set by [`count_copies`].
+    copies: usize,
+}
 
 impl RequiredCopies {
     pub(super) fn from_recording(
         recording: &[RecordedStep],
         durability: Durability,
     ) -> RequiredCopies {
-        let mut events: BTreeMap<MessageKey, Vec<(usize, bool)>> = BTreeMap::new();
+        let mut points: BTreeMap<MessageKey, Vec<Point>> = BTreeMap::new();
         let mut senders: BTreeMap<Server, Sender> = BTreeMap::new();
-        for (index, (input, effects)) in recording.iter().enumerate() {
-            let me = match input {
-                RecordedInput::Start(me, saved) => {
-                    senders.insert(*me, Sender { image: (**saved).clone(), ..Sender::default() });
-                    *me
-                }
-                RecordedInput::Input(me, input) => {
-                    if let Some(key) = arriving_message(*me, input) {
-                        events.entry(key).or_default().push((index, true));
-                    }
-                    *me
-                }
-            };
+        for (position, (input, effects)) in recording.iter().enumerate() {
+            let (RecordedInput::Start(me, _) | RecordedInput::Input(me, _)) = *input;
             let sender = senders.entry(me).or_default();
-            if let RecordedInput::Input(_, input) = input {
-                sender.handle_input(input);
+            match input {
+                RecordedInput::Start(_, saved) => *sender = Sender::new(saved),
+                RecordedInput::Input(_, input) => {
+                    sender.handle_input(me, input);
+                    if let Some(key) = arriving_message(me, input) {
+                        let arrival = Point { position, is_arrival: true, copies: 0 };
+                        points.entry(key).or_default().push(arrival);
+                    }
+                }
             }
-            for (to, message) in sender.released_messages(effects, durability) {
-                events.entry(key(me, to, &message)).or_default().push((index, false));
+            for packet in sender.released_messages(me, effects, durability) {
+                let send = Point { position, is_arrival: false, copies: 0 };
+                points.entry(key_of(&packet)).or_default().push(send);
             }
         }
-        RequiredCopies(
-            events.into_iter().map(|(key, events)| (key, count_copies(&events))).collect(),
-        )
+
+        for points in points.values_mut() {
+            count_copies(points);
+        }
+        RequiredCopies(points)
     }
 
     /// Returns how many copies of a message must be in flight after the event at this position.
-    pub(super) fn count_after(&self, index: usize, key: &MessageKey) -> usize {
-        let Some(counts) = self.0.get(key) else { return 0 };
-        let next = counts.partition_point(|(at, _)| *at <= index);
-        counts.get(next).map_or(0, |(_, needed)| *needed)
+    pub(super) fn count_after(&self, position: usize, key: &MessageKey) -> usize {
+        self.points_after(position, key).first().map_or(0, |next| next.copies)
     }
 
     /// Returns whether a message arrives again after this position.
-    pub(super) fn arrives_after(&self, index: usize, key: &MessageKey) -> bool {
-        // At least one copy is needed immediately before an arrival.
-        self.0
-            .get(key)
-            .is_some_and(|moves| moves.iter().rev().any(|(at, needed)| *at > index && *needed > 0))
+    pub(super) fn arrives_after(&self, position: usize, key: &MessageKey) -> bool {
+        self.points_after(position, key).iter().any(|point| point.is_arrival)
+    }
+
+    fn points_after(&self, position: usize, key: &MessageKey) -> &[Point] {
+        let Some(points) = self.0.get(key) else { return &[] };
+        &points[points.partition_point(|point| point.position <= position)..]
     }
 }
 
 /// Counts backwards from the end: each arrival needs one more copy, and each send provides one.
-fn count_copies(events: &[(usize, bool)]) -> Vec<(usize, usize)> {
+fn count_copies(points: &mut [Point]) {
     let mut needed = 0_usize;
-    let mut counts = Vec::new();
-    for (index, is_arrival) in events.iter().rev() {
-        needed = if *is_arrival { needed + 1 } else { needed.saturating_sub(1) };
-        counts.push((*index, needed));
+    for point in points.iter_mut().rev() {
+        needed = if point.is_arrival { needed + 1 } else { needed.saturating_sub(1) };
+        point.copies = needed;
     }
-    counts.reverse();
-    counts
 }
 
 /// Tracks which messages a server sends and when. Most are held until its writes are durable, and a
 /// crash discards those.
 #[derive(Default)]
 struct Sender {
+    io: ServerIo<Tag>,
+    /// The disk after all writes so far, durable or not.
     image: Saved,
-    writes: VecDeque<(u64, Durable)>,
-    release: Release,
-    requests: BTreeMap<Call, (Server, Req)>,
+    /// For each unsynced write, the state that is durable once a sync has covered it.
+    durable_after: Vec<Durable>,
 }
 
 impl Sender {
-    fn handle_input(&mut self, input: &Input) {
+    fn new(disk: &Saved) -> Sender {
+        Sender { io: ServerIo::new(disk.clone()), image: disk.clone(), durable_after: Vec::new() }
+    }
+
+    fn handle_input(&mut self, me: Server, input: &Input) {
         match input {
             Input::Request { from, call, req } => {
-                drop(self.requests.insert(*call, (*from, req.clone())))
+                self.io.calls.insert(*call, Packet::request(*from, me, req.clone()));
             }
             Input::Written(durable) => {
-                if let Some(last) = self.writes.iter().rposition(|(_, reached)| reached == durable)
-                {
-                    self.release.synced(self.writes[last].0);
-                    self.writes.drain(..=last);
+                if let Some(last) = self.durable_after.iter().rposition(|after| after == durable) {
+                    self.durable_after.drain(..=last);
+                    self.io.sync(last + 1);
                 }
             }
             _ => {}
         }
     }
 
+    /// Performs the effects of a step, and returns the messages that leave the server.
     fn released_messages(
         &mut self,
+        me: Server,
         effects: &[Effect],
         durability: Durability,
-    ) -> Vec<(Server, Message)> {
+    ) -> Vec<Packet> {
         let mut released = Vec::new();
-        for effect in effects {
-            if let Effect::Write(write) = effect {
-                let number = self.release.wrote();
-                if durability == Durability::Assumed {
-                    self.release.synced(number);
-                } else {
-                    storage::apply(&mut self.image, write);
-                    self.writes.push_back((number, storage::durable(&self.image)));
+        for effect in effects.iter().cloned() {
+            match effect {
+                Effect::Write(write) if durability == Durability::Real => {
+                    storage::apply(&mut self.image, &write);
+                    self.durable_after.push(storage::durable(&self.image));
+                    self.io.write(write);
                 }
-            } else {
-                released.extend(self.release.offer(effect.clone()));
+                effect => released.extend(self.io.release.offer(effect)),
             }
         }
-        released.extend(std::iter::from_fn(|| self.release.pop()));
-        let to_message = |effect| match effect {
-            Effect::Send { to, req, .. } => Some((to, Message::Request(req))),
-            Effect::Reply { call, rep } => {
-                self.requests.remove(&call).map(|(from, req)| (from, Message::Reply(req, rep)))
-            }
-            _ => None,
-        };
-        released.into_iter().filter_map(to_message).collect()
+        released.extend(std::iter::from_fn(|| self.io.release.pop()));
+        released.into_iter().filter_map(|effect| self.io.packet(me, effect)).collect()
     }
 }

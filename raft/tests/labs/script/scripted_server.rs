@@ -8,14 +8,14 @@ use super::message::{Message, Topic};
 use super::scripted_log::ScriptedLog;
 use super::step::{ScriptedRequest, Selector};
 use super::words::entry;
-use super::world::{Packet, World};
+use super::world::{Packet, World, record_send};
 use labrpc::Host;
-use labrpc::schema::{EntryId, Event, Kind, State};
+use labrpc::schema::{EntryId, Event, State};
 use raft::core::{
-    AppendArgs, Effect, Entry, Index, InstallArgs, Rep, Req, Role, Saved, Server, Term,
+    AppendArgs, Change, Entry, Index, InstallArgs, Rep, Req, Role, Saved, Server, Term,
     TimeoutArgs, TimeoutReply, VoteArgs, VoteReply,
 };
-use raft::observe::{operation, request_details, sent};
+use raft::observe::{operation, request_details};
 use scenario::ScenarioResult;
 use std::rc::Rc;
 
@@ -48,24 +48,9 @@ impl World {
             _ => {}
         }
 
-        let votes_for = matches!(req, Req::Vote(_)).then_some(from);
-        let event = Event::Send {
-            kind: req.kind(),
-            to,
-            term,
-            votes_for,
-            match_index: None,
-            says: request_details(&req),
-        };
-        let stamp = Some(recorder.record(event, None, None));
-        self.deliver(Packet {
-            from,
-            to,
-            stamp,
-            call: stamp,
-            message: Message::Request(req),
-            late: false,
-        });
+        let mut packet = Packet::request(from, to, req);
+        record_send(&mut packet, &recorder);
+        self.deliver(packet);
     }
 
     /// Makes a scripted server reply to the oldest matching request.
@@ -78,9 +63,8 @@ impl World {
     ) -> ScenarioResult {
         let (me, candidate) = (link.from, link.to);
         let request_link = Selector { from: candidate, to: me, topic: link.topic, position: 0 };
-        let is_request = |packet: &Packet| {
-            packet.matches(&request_link) && matches!(packet.message, Message::Request(_))
-        };
+        let is_request =
+            |packet: &Packet| request_link.matches(packet) && !packet.message.is_reply();
         let Some(position) = self.packets.iter().position(is_request) else {
             return Err(self.no_such_message(text, candidate, me));
         };
@@ -89,7 +73,7 @@ impl World {
             self.check_vote_request(me, packet.message.request(), term)?;
         }
         if let Some(scripted) = self.scripted.get_mut(&me) {
-            self.packets.extend(scripted.answer(&packet, granted.unwrap_or(false), term));
+            self.packets.extend(scripted.answer(packet, granted.unwrap_or(false), term));
         }
         Ok(())
     }
@@ -164,69 +148,73 @@ impl ScriptedServer {
     /// reply, which defaults to the request's term or a later one that the server has seen.
     pub(super) fn answer(
         &mut self,
-        packet: &Packet,
+        packet: Packet,
         granted: bool,
         term: Option<Term>,
     ) -> Option<Packet> {
-        let me = self.me;
-        let from = packet.from;
-        let Message::Request(req) = packet.message.clone() else { return None };
-        let recorder = self.host.recorder().clone();
-        let mut changed = None;
-        let rep = match &req {
-            Req::PreVote(args) => {
-                Rep::PreVote(VoteReply { term: term.unwrap_or(args.term), granted })
-            }
+        let Message::Request(req) = &packet.message else { return None };
+        let (rep, change) = self.handle(req, granted, term);
+        self.record_follower_events(&packet, &rep, change);
+
+        let mut reply = packet.into_reply(rep);
+        reply.tag.late = false;
+        record_send(&mut reply, self.host.recorder());
+        Some(reply)
+    }
+
+    /// Updates the term and the log for a request. Returns the reply and the change to the log.
+    fn handle(&mut self, req: &Req, granted: bool, term: Option<Term>) -> (Rep, Option<Change>) {
+        let reply_term = term.unwrap_or(req.term());
+        match req {
+            Req::PreVote(_) => (Rep::PreVote(VoteReply { term: reply_term, granted }), None),
             Req::Vote(args) | Req::VoteNow(args) => {
-                let term = term.unwrap_or(args.term);
-                self.log.term = self.log.term.max(if granted { args.term } else { term });
-                Rep::Vote(VoteReply { term, granted })
+                self.log.term = self.log.term.max(if granted { args.term } else { reply_term });
+                (Rep::Vote(VoteReply { term: reply_term, granted }), None)
             }
             Req::Append(args) => {
                 self.log.term = self.log.term.max(term.unwrap_or(0));
                 let (rep, change) = self.log.append(args);
-                changed = change;
-                Rep::Append(rep)
+                (Rep::Append(rep), change)
             }
             Req::Install(args) => {
                 self.log.term = self.log.term.max(term.unwrap_or(0));
-                Rep::Install(self.log.install(args))
+                (Rep::Install(self.log.install(args)), None)
             }
-            Req::TimeoutNow(args) => {
-                Rep::TimeoutNow(TimeoutReply { term: term.unwrap_or(args.term) })
-            }
-        };
+            Req::TimeoutNow(_) => (Rep::TimeoutNow(TimeoutReply { term: reply_term }), None),
+        }
+    }
+
+    /// Records the events that a real follower would have recorded before sending this reply:
+    /// receiving the request, voting or writing the entries, and accepting or rejecting them.
+    fn record_follower_events(&self, request: &Packet, rep: &Rep, change: Option<Change>) {
+        let (from, req) = (request.from, request.message.request());
+        let term = req.term();
+        let recorder = self.host.recorder();
         let state = Some(claimed_state(Role::Follower, rep.term(), self.log.last()));
-        let kind = req.kind();
-        let details = request_details(&req);
-        let received = Event::Recv { kind, from, term: req.term(), armed: vec![], says: details };
-        recorder.record(received, state, packet.stamp);
-        if granted && rep.kind() == Kind::VoteReply {
-            let event =
-                Event::VoteConfirm { server_id: me, candidate_server_id: from, term: req.term() };
+
+        let says = request_details(req);
+        let received = Event::Recv { kind: req.kind(), from, term, armed: vec![], says };
+        recorder.record(received, state, request.tag.stamp);
+
+        if let Rep::Vote(VoteReply { granted: true, .. }) = rep {
+            let event = Event::VoteConfirm { server_id: self.me, candidate_server_id: from, term };
             recorder.record(event, state, None);
         }
-        if let Some(change) = changed {
+        if let Some(change) = change {
             let entries = ids(&change.entries, change.from);
             let event =
                 Event::LogWrite { term: rep.term(), voted_for: None, from: change.from, entries };
             recorder.record(event, state, None);
         }
-        if let (Req::Append(args), Rep::Append(answer)) = (&req, &rep) {
-            let to = from;
-            let term = args.term;
+        if let (Req::Append(args), Rep::Append(rep)) = (req, rep) {
             let match_index = args.prev_index + args.entries.len() as Index;
-            let event = match answer.success {
-                true => Event::AppendConfirm { to, term, match_index },
-                false => Event::AppendReject { to, term },
+            let event = if rep.success {
+                Event::AppendConfirm { to: from, term, match_index }
+            } else {
+                Event::AppendReject { to: from, term }
             };
             recorder.record(event, state, None);
         }
-        let event = sent(me, &Effect::Reply { call: 0, rep: rep.clone() }, Some((from, &req)));
-        let stamp = event.map(|event| recorder.record(event, None, None));
-        let call = packet.call;
-        let message = Message::Reply(req, rep);
-        Some(Packet { from: me, to: from, stamp, call, message, late: false })
     }
 
     /// Records the events that a real leader would have recorded before sending this message:

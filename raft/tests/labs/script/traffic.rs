@@ -17,7 +17,7 @@ impl World {
     /// Delivers everything currently in flight on a link, but not the messages sent in response.
     pub(super) fn deliver_all(&mut self, link: &Selector) {
         let now = std::mem::take(&mut self.packets);
-        let (matching, rest) = now.into_iter().partition(|packet| packet.matches(link));
+        let (matching, rest) = now.into_iter().partition(|packet| link.matches(packet));
         self.packets = rest;
         for packet in matching {
             self.deliver(packet);
@@ -44,7 +44,8 @@ impl World {
         reason: &str,
     ) -> ScenarioResult {
         let is_involved = |packet: &Packet| {
-            !packet.late && [(first, second), (second, first)].contains(&(packet.from, packet.to))
+            !packet.tag.late
+                && [(first, second), (second, first)].contains(&(packet.from, packet.to))
         };
         let mismatch = |world: &World| {
             let (server, expected) = until?;
@@ -96,7 +97,7 @@ impl World {
                 self.packets.iter().position(|packet| is_match(packet) && is_arrival(packet));
             let Some(next) = next.filter(|_| !is_done(self)) else { return Ok(()) };
             let packet = self.packets.remove(next);
-            if matches!(packet.message, Message::Reply(..)) {
+            if packet.message.is_reply() {
                 last_reply = Some(packet.clone());
             }
             self.deliver(packet);

@@ -1,6 +1,6 @@
 //! Plays a script: cores run only when a script line requires it.
 
-use super::message::{Message, Topic};
+use super::message::Message;
 use super::moment::Moment;
 use super::real::RealServer;
 use super::scripted_leader::StalledTransfer;
@@ -10,11 +10,13 @@ use super::traffic::MAX_DELIVERIES;
 use super::words::{role_name, timer_word};
 use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
+use labrpc::Recorder;
 use labrpc::schema::Stamp;
 use labrpc_sim::{Options, Sim};
 use raft::core::{
     Call, Config, Durability, Hard, Input, Rep, Req, Role, Saved, Server, Timer, UnsafeMode,
 };
+use raft::stepping;
 use raft_explore::properties::{PropertyMonitor, View};
 use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,23 +119,24 @@ pub(super) struct World {
 }
 
 /// A message in flight.
-#[derive(Clone)]
-pub(super) struct Packet {
-    pub(super) from: Server,
-    pub(super) to: Server,
+pub(super) type Packet = stepping::Packet<Tag>;
+
+/// What a script tracks about a message.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Tag {
+    /// The trace record of the message.
     pub(super) stamp: Option<Stamp>,
     /// The trace record of the request: the message itself, or the request that it replies to.
     pub(super) call: Option<Stamp>,
-    pub(super) message: Message,
     /// Whether the call has timed out.
     pub(super) late: bool,
 }
 
-impl Packet {
-    pub(super) fn matches(&self, link: &Selector) -> bool {
-        let topic = Topic::from_request(self.message.request());
-        (self.from, self.to) == (link.from, link.to)
-            && link.topic.is_none_or(|expected_topic| expected_topic.includes(topic))
+/// Records in the trace that a message is sent, and tags the message with that record.
+pub(super) fn record_send(packet: &mut Packet, recorder: &Recorder) {
+    packet.tag.stamp = Some(recorder.record(packet.send_event(), None, None));
+    if !packet.message.is_reply() {
+        packet.tag.call = packet.tag.stamp;
     }
 }
 
@@ -216,7 +219,7 @@ impl World {
             Step::Cut(links) => self.set_cut(*links, true),
             Step::Heal(links) => self.set_cut(*links, false),
             Step::DeliverAll(link) => self.deliver_all(link),
-            Step::DropAll(link) => self.packets.retain(|packet| !packet.matches(link)),
+            Step::DropAll(link) => self.packets.retain(|packet| !link.matches(packet)),
             Step::Settle(servers) => self.settle_with_syncs(servers).await?,
             Step::Elect(candidate, others) => self.elect(*candidate, others).await?,
             Step::Change(leader, members) => self.change(*leader, members)?,
@@ -360,47 +363,34 @@ impl World {
             return;
         }
         let Some(real) = self.real.get_mut(&packet.to) else {
-            let scripted =
-                self.scripted.get_mut(&packet.to).filter(|_| packet.message.is_replication());
-            self.packets
-                .extend(scripted.and_then(|scripted| scripted.answer(&packet, false, None)));
+            if let Some(scripted) = self.scripted.get_mut(&packet.to)
+                && packet.message.is_replication()
+            {
+                self.packets.extend(scripted.answer(packet, false, None));
+            }
             return;
         };
-        match packet.message.clone() {
-            Message::Request(req) => {
-                let call = self.next_call;
-                self.next_call += 1;
-                real.handle_request(call, &packet, req, &mut self.packets);
-            }
-            Message::Reply(req, rep) => {
-                real.finish_call(packet.call);
-                let reply =
-                    Input::Reply { from: packet.from, req, rep: Some(rep), late: packet.late };
-                real.step(reply, packet.stamp, &mut self.packets);
-            }
+        let call = self.next_call;
+        if !packet.message.is_reply() {
+            self.next_call += 1;
         }
+        real.receive(packet, call, &mut self.packets);
     }
 
-    /// Fails the call that this message belongs to, as seen by the caller.
-    fn fail(&mut self, packet: usize) {
-        let packet = &mut self.packets[packet];
-        packet.late = true;
-        let (caller, peer) = match packet.message {
-            Message::Request(_) => (packet.from, packet.to),
-            Message::Reply(..) => (packet.to, packet.from),
-        };
-        let call = packet.call;
-        let req = packet.message.request().clone();
-        if let Some(real) = self.real.get_mut(&caller) {
-            real.finish_call(call);
+    /// Fails the call of the message at this position, as seen by the caller.
+    fn fail(&mut self, position: usize) {
+        self.packets[position].tag.late = true;
+        let packet = self.packets[position].clone();
+        if let Some(real) = self.real.get_mut(&packet.caller()) {
+            real.finish_call(packet.tag.call);
+            real.step(packet.into_failure(), None, &mut self.packets);
         }
-        self.step(caller, Input::Reply { from: peer, req, rep: None, late: false }, None);
     }
 
     /// Fails the calls of these messages, but not of those that are sent in response.
     fn fail_all(&mut self, link: &Selector) {
         for position in 0..self.packets.len() {
-            if self.packets[position].matches(link) && !self.packets[position].late {
+            if link.matches(&self.packets[position]) && !self.packets[position].tag.late {
                 self.fail(position);
             }
         }
@@ -409,7 +399,7 @@ impl World {
     /// Returns the newest such reply in flight, and the request that it answers.
     pub(super) fn last_reply(&self, link: &Selector) -> Option<(&Req, &Rep)> {
         self.packets.iter().rev().find_map(|packet| match &packet.message {
-            Message::Reply(req, rep) if packet.matches(link) => Some((req, rep)),
+            Message::Reply(req, rep) if link.matches(packet) => Some((req, rep)),
             _ => None,
         })
     }
@@ -417,7 +407,7 @@ impl World {
     fn check_properties(&mut self) -> ScenarioResult {
         let Some(monitor) = &mut self.monitor else { return Ok(()) };
         let to_view = |(server, real): (&Server, &RealServer)| {
-            (*server, View::from_core(&*real.core, &real.disk, &self.config))
+            (*server, View::from_core(&*real.core, &real.io.disk, &self.config))
         };
         let Err((server, violation)) = monitor.update(self.real.iter().map(to_view).collect())
         else {
@@ -431,7 +421,7 @@ impl World {
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
         let mut matching =
-            self.packets.iter().enumerate().filter(|(_, packet)| packet.matches(link));
+            self.packets.iter().enumerate().filter(|(_, packet)| link.matches(packet));
         let matching = matching.nth(link.position).map(|(number, _)| number);
         matching.ok_or_else(|| self.no_such_message(text, link.from, link.to))
     }
