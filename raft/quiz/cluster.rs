@@ -5,8 +5,10 @@
 
 use crate::hash;
 use raft::core::{
-    Config, Core, Durability, Effect, Index, Input, Membership, Ms, Role, Saved, Server, Timer,
+    Config, Core, Durability, Effect, Index, Input, Membership, Ms, Role, Saved, Server, Term,
+    Timer,
 };
+use raft::observe::reply_details;
 use raft::stepping::{Packet, ServerIo};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -56,29 +58,28 @@ impl Step {
         let Step::Input(_, before, input) = self else {
             return hash(&(effects, after.voted_for.is_some(), after.last_index.min(3)));
         };
-        let (before, logs_differ) = (before.state(), before.log().last_term() != after.last_term);
-        let kind = match input {
-            Input::Request { req, .. } => {
-                hash(&(discriminant(req), req.replicates(), req.term().cmp(&before.term)))
-            }
-            Input::Reply { req, rep, late, .. } => {
-                let details = rep
-                    .as_ref()
-                    .map(|rep| raft::observe::reply_details(req, rep).as_ref().map(discriminant));
-                hash(&(
-                    discriminant(req),
-                    req.replicates(),
-                    req.term() == before.term,
-                    details,
-                    late,
-                ))
-            }
-            Input::Timer(timer) => hash(timer),
-            _ => 0,
-        };
+        let logs_differ = before.log().last_term() != after.last_term;
+        let before = before.state();
         let changes =
             (after.term > before.term, after.last_index.cmp(&before.last_index), logs_differ);
+        let kind = input_shape(input, before.term);
         hash(&(discriminant(input), kind, before.role, after.role, changes, effects))
+    }
+}
+
+/// The part of [`Step::shape`] that tells messages and timers apart. `term` is the receiver's.
+fn input_shape(input: &Input, term: Term) -> u64 {
+    match input {
+        Input::Request { req, .. } => {
+            hash(&(discriminant(req), req.replicates(), req.term().cmp(&term)))
+        }
+        Input::Reply { req, rep, late, .. } => {
+            let details =
+                rep.as_ref().map(|rep| reply_details(req, rep).as_ref().map(discriminant));
+            hash(&(discriminant(req), req.replicates(), req.term() == term, details, late))
+        }
+        Input::Timer(timer) => hash(timer),
+        _ => 0,
     }
 }
 
@@ -112,6 +113,7 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
             panics.push(panic);
         }
     }
+
     let tolerated_panics = RUNS as usize / 2;
     if panics.len() > tolerated_panics {
         return Err(panics.swap_remove(tolerated_panics));
@@ -125,14 +127,18 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
 /// Sorts the requests among a step's effects. Each process must collect the same steps, although a
 /// core may send in the order of a `HashSet`.
 fn sort_by_recipient(effects: &mut [Effect]) {
-    let recipient =
-        |effect: &Effect| if let Effect::Send { to, .. } = effect { Some(*to) } else { None };
-    let mut sorted: Vec<Effect> =
-        effects.iter().filter(|effect| recipient(effect).is_some()).cloned().collect();
-    sorted.sort_by_key(recipient);
-    for (slot, send) in effects.iter_mut().filter(|effect| recipient(effect).is_some()).zip(sorted)
-    {
-        *slot = send;
+    let mut positions = Vec::new();
+    let mut sends = Vec::new();
+    for (position, effect) in effects.iter().enumerate() {
+        if let Effect::Send { to, .. } = effect {
+            positions.push(position);
+            sends.push((*to, effect.clone()));
+        }
+    }
+
+    sends.sort_by_key(|(to, _)| *to);
+    for (position, (_, send)) in positions.into_iter().zip(sends) {
+        effects[position] = send;
     }
 }
 
@@ -190,6 +196,8 @@ impl Cluster<'_> {
         }
     }
 
+    /// Schedules the next intervention, and then picks one at random: it isolates, reconnects or
+    /// restarts a server, changes the voters, transfers leadership, or proposes commands.
     fn intervene(&mut self) {
         self.schedule(50..=600, Server(1), Event::Intervention);
         let any_server = self.any_server();
@@ -206,7 +214,7 @@ impl Cluster<'_> {
                 self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
             }
             9 if self.config.members => {
-                let to = (self.draw(0..=1) == 0).then_some(any_server);
+                let to = if self.draw(0..=1) == 0 { Some(any_server) } else { None };
                 self.input(leader, Input::Transfer { id: 1, to });
             }
             _ if self.config.replicate => {
@@ -243,11 +251,14 @@ impl Cluster<'_> {
     fn run_step(&mut self, server: Server, step: Step) {
         let (core, mut effects) = step.run();
         sort_by_recipient(&mut effects);
+
+        // Sample the steps of each shape: give each a random rank, and keep the lowest ones.
         let rank = self.draw(0..=u64::from(u32::MAX));
         let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
         if self.steps.get(&shape).is_none_or(|(lowest_rank, _)| rank < *lowest_rank) {
             self.steps.insert(shape, (rank, step));
         }
+
         self.node(server).core = Some(core);
         for effect in effects {
             self.perform(server, effect);
@@ -265,6 +276,7 @@ impl Cluster<'_> {
                 self.schedule(range, server, Event::Input(Input::Timer(timer)));
             }
             Effect::StopTimer(timer) => self.stop_timer(server, timer),
+            // The service takes a snapshot after one in three commands.
             Effect::Apply { index, .. } if self.takes_snapshots && self.draw(0..=2) == 0 => {
                 let data = b"abcdefghijkl"[..3 + index.min(7) as usize].to_vec();
                 self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
@@ -325,6 +337,7 @@ impl Cluster<'_> {
         self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(packet.into_failure()));
     }
 
+    /// Decides whether a message is lost. Even between connected servers, one in twenty is.
     fn is_lost(&mut self, from: Server, to: Server) -> bool {
         !self.servers().contains(&to)
             || [Some(from), Some(to)].contains(&self.isolated)
@@ -336,6 +349,7 @@ impl Cluster<'_> {
         self.queue.insert((at, self.rng_state), (server, event));
     }
 
+    /// Returns a random number in the range.
     fn draw(&mut self, range: RangeInclusive<u64>) -> u64 {
         self.rng_state = hash(&self.rng_state);
         range.start()

@@ -34,46 +34,61 @@ fn main() -> ExitCode {
         eprintln!("error: this program is a part of the quiz; run `cargo labs quiz`");
         return ExitCode::from(2);
     };
-    // Many versions panic.
+
+    // Print nothing for panics, because many versions panic.
     panic::set_hook(Box::new(|_| {}));
-    let mut steps: Vec<(usize, Step)> =
-        match cluster::collect_steps(part, seed.parse().unwrap_or(0)) {
-            Ok(steps) => steps.into_iter().enumerate().collect(),
-            Err(panic) => {
-                print(&["panic", labrpc::panic_message(&*panic)]);
-                return ExitCode::SUCCESS;
-            }
-        };
-    steps.retain(|(number, _)| rest.is_empty() || rest.contains(&number.to_string()));
-    for (number, step) in &steps {
-        let (server, core, input) = match step {
-            Step::Input(server, core, input) => (server, describe(core), describe(input)),
-            Step::Restart(server, config, saved) => (
-                server,
-                format!("Core {{ config: {config:?} }}"),
-                format!("Restart({})", describe(saved)),
-            ),
-        };
-        print(&["step", &number.to_string(), &server.to_string(), &core, &input]);
+    let steps = match cluster::collect_steps(part, seed.parse().unwrap_or(0)) {
+        Ok(steps) => steps,
+        Err(panic) => {
+            print(&["panic", labrpc::panic_message(&*panic)]);
+            return ExitCode::SUCCESS;
+        }
+    };
+
+    let mut selected = Vec::new();
+    for (number, step) in steps.iter().enumerate() {
+        if rest.is_empty() || rest.contains(&number.to_string()) {
+            print_step(number, step);
+            selected.push(step);
+        }
     }
-    let mut printed = BTreeSet::new();
+
+    let mut printed_outcomes = BTreeSet::new();
     for version in versions.split(',') {
         print(&["begin", version]);
         SELECTED_VERSION.store(version.parse().unwrap_or(0), Ordering::Relaxed);
-        let replay_step = |(_, step): &(usize, Step)| {
-            let Ok(outcome) = panic::catch_unwind(AssertUnwindSafe(|| step.run())) else {
-                return "-".to_owned();
-            };
-            let id = hash(&outcome).to_string();
-            if printed.insert(id.clone()) {
-                print(&["outcome", &id, &describe(&outcome.0), &describe(&outcome.1)]);
-            }
-            id
-        };
-        let ids: Vec<String> = steps.iter().map(replay_step).collect();
+        let mut ids = Vec::new();
+        for step in &selected {
+            ids.push(replay(step, &mut printed_outcomes));
+        }
         print(&["version", version, &ids.join(" ")]);
     }
     ExitCode::SUCCESS
+}
+
+fn print_step(number: usize, step: &Step) {
+    let (server, core, input) = match step {
+        Step::Input(server, core, input) => (server, describe(core), describe(input)),
+        Step::Restart(server, config, saved) => {
+            let core = format!("Core {{ config: {config:?} }}");
+            (server, core, format!("Restart({})", describe(saved)))
+        }
+    };
+    print(&["step", &number.to_string(), &server.to_string(), &core, &input]);
+}
+
+/// Runs a step, and prints its outcome if that is new. Returns the outcome's ID, or `-` if the core
+/// panics.
+fn replay(step: &Step, printed_outcomes: &mut BTreeSet<String>) -> String {
+    let Ok((core, effects)) = panic::catch_unwind(AssertUnwindSafe(|| step.run())) else {
+        return "-".to_owned();
+    };
+    let id = hash(&(&core, &effects)).to_string();
+    if !printed_outcomes.contains(&id) {
+        print(&["outcome", &id, &describe(&core), &describe(&effects)]);
+        printed_outcomes.insert(id.clone());
+    }
+    id
 }
 
 /// Prints a line that cannot be confused with the core's own output.
@@ -93,22 +108,26 @@ fn describe(value: &impl Debug) -> String {
     let mut pieces = text.split('[');
     let mut out = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
-        match piece.split_once(']').and_then(|(list, rest)| Some((describe_bytes(list)?, rest))) {
-            Some((bytes, rest)) => out.extend([&bytes, rest]),
-            None => out.extend(["[", piece]),
+        if let Some((list, rest)) = piece.split_once(']')
+            && let Some(bytes) = describe_bytes(list)
+        {
+            out.extend([&bytes, rest]);
+        } else {
+            out.extend(["[", piece]);
         }
     }
     out
 }
 
+/// Describes a list such as `97, 98` if it is a configuration or a word.
 fn describe_bytes(list: &str) -> Option<String> {
     let bytes: Vec<u8> = list.split(", ").map(|byte| byte.parse().ok()).collect::<Option<_>>()?;
     if let Some(members) = members_in(&bytes) {
         return Some(format!("{members:?}"));
     }
-    // Indexes and terms stay far below the codes of letters.
-    bytes
-        .iter()
-        .all(u8::is_ascii_lowercase)
-        .then(|| format!("{:?}", String::from_utf8_lossy(&bytes)))
+    // A list of indexes or terms is never mistaken for a word, because those stay far below 97.
+    if !bytes.iter().all(u8::is_ascii_lowercase) {
+        return None;
+    }
+    Some(format!("{:?}", String::from_utf8_lossy(&bytes)))
 }

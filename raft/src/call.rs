@@ -50,31 +50,37 @@ pub(crate) async fn call(
     let reply =
         |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
 
+    // Only a replication message counts as in flight, and only it has a timeout.
     let sent = host.now();
-    let replication = is_replication.then(|| inflight.record_send(bytes));
-    let (answered, late) = {
+    let in_flight = if is_replication { Some(inflight.record_send(bytes)) } else { None };
+
+    // Wait for the answer. If the timeout comes first, report a failure and keep waiting.
+    let mut late = false;
+    let answered = {
         let mut answer = pin!(end.call_borrowed(stamp, &rpc));
         let mut timeout =
-            replication.as_ref().map(|(_, allowed)| host.sleep_until(sent + *allowed));
+            in_flight.as_ref().map(|message| host.sleep_until(sent + message.timeout));
         let timely_answer = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
             (Poll::Pending, Some(timeout)) => timeout.as_mut().poll(cx).map(|()| None),
             (answered, _) => answered.map(Some),
         });
         match timely_answer.await {
-            Some(answered) => (answered, false),
+            Some(answered) => answered,
             None => {
                 reply(Req::copy_request(&rpc), None, None, false);
-                (answer.await, true)
+                late = true;
+                answer.await
             }
         }
     };
 
-    let round_trip = answered.is_ok().then(|| host.now() - sent);
-    match (&replication, round_trip) {
-        (Some((in_flight, _)), _) => inflight.record_completion(in_flight, round_trip),
-        // The replies to replication messages may have been delayed on purpose.
-        (None, Some(round_trip)) => shared.record_round_trip(from, round_trip),
-        (None, None) => {}
+    // A replication message measures the throughput, and any other one the latency. The replies to
+    // replication messages may have been delayed on purpose.
+    let round_trip = if answered.is_ok() { Some(host.now() - sent) } else { None };
+    if let Some(message) = &in_flight {
+        inflight.record_completion(message, round_trip);
+    } else if let Some(round_trip) = round_trip {
+        shared.record_round_trip(from, round_trip);
     }
 
     match answered {

@@ -15,7 +15,7 @@ use crate::core::{
 };
 use crate::group_commit::GroupCommit;
 use crate::isolated_core::{AnyCore, StartedCore};
-use crate::observe::{Observer, Step, sent, synced};
+use crate::observe::{Observer, Step, reply_sent, request_sent, synced};
 use crate::release::Release;
 use crate::rpc::RaftEnd;
 use crate::sanity::{self, Invariants};
@@ -25,10 +25,9 @@ use labrpc::schema::Stamp;
 use labrpc::{Host, LocalBoxFuture};
 use raftlab_types::sorted::SortedMap;
 use std::collections::{BTreeMap, VecDeque};
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::ops::RangeInclusive;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -62,8 +61,18 @@ pub enum Delivery {
 /// Handles a delivery. It must return without blocking.
 pub type Deliver = Box<dyn FnMut(Delivery)>;
 
-/// A sync in progress: the number of the last write that it covers, and its result.
-type Sync = (u64, LocalBoxFuture<'static, io::Result<()>>);
+/// A sync in progress.
+struct Sync {
+    /// The number of the last write that it covers.
+    upto: u64,
+    result: LocalBoxFuture<'static, io::Result<()>>,
+}
+
+/// A wake-up that the driver has requested from its host.
+struct Alarm {
+    at: Duration,
+    sleep: LocalBoxFuture<'static, ()>,
+}
 
 /// A request from another server that the core has not answered yet.
 struct OpenCall {
@@ -76,7 +85,7 @@ struct OpenCall {
 pub(crate) struct InitialState {
     pub(crate) durability: Durability,
     /// The configuration to use until the log contains one.
-    pub(crate) first: Membership,
+    pub(crate) members: Membership,
     pub(crate) store: Box<dyn Store>,
     /// The state that the core restored from disk.
     pub(crate) saved: Saved,
@@ -93,7 +102,7 @@ pub(crate) struct Driver {
     /// The time at which each active timer fires.
     timers: SortedMap<Timer, Duration>,
     /// The next wake-up, which is no later than the earliest timer.
-    alarm: Option<(Duration, LocalBoxFuture<'static, ()>)>,
+    alarm: Option<Alarm>,
     store: Box<dyn Store>,
     sync: Option<Sync>,
     /// Writes that are not known to be durable: the number of each write, and the durable state
@@ -126,7 +135,7 @@ impl Driver {
         start: InitialState,
         deliver: Deliver,
     ) -> Rc<Shared> {
-        let InitialState { durability, first, store, saved, core: (core, effects) } = start;
+        let InitialState { durability, members, store, saved, core: (core, effects) } = start;
         let peer = |(server, end)| (server, Peer { server, end, inflight: Rc::default() });
         let peers = peers.into_iter().map(peer).collect();
 
@@ -134,7 +143,7 @@ impl Driver {
         shared.snapshot_index.set(saved.snap.as_ref().map_or(0, |snap| snap.index));
         shared.snapshot_bytes.set(store.snapshot_bytes());
 
-        let observer = Observer::new(me).with_members(&first);
+        let observer = Observer::new(me).with_members(&members);
         observer.started(core.state(), &saved, &effects, host.recorder());
 
         let mut driver = Driver {
@@ -178,8 +187,9 @@ impl Driver {
                 self.propose_group();
             }
 
-            let synced = self.poll_sync(cx);
-            if self.fire_timers(cx) || synced {
+            let has_synced = self.poll_sync(cx);
+            let has_fired = self.fire_timers(cx);
+            if has_synced || has_fired {
                 continue;
             }
 
@@ -194,6 +204,7 @@ impl Driver {
         Poll::Pending
     }
 
+    /// Empties the inbox, and passes its items to the core in order.
     fn take_inputs(&mut self) {
         while let Some(item) = self.shared.pop() {
             let id = self.next_id;
@@ -295,6 +306,8 @@ impl Driver {
         self.step_in_batch(input, cause, false);
     }
 
+    /// Like [`step`](Driver::step). If the input `precedes_proposal`, the core may leave its
+    /// replication messages to that proposal.
     fn step_in_batch(&mut self, input: Input, cause: Option<Stamp>, precedes_proposal: bool) {
         let before = self.core.state();
         let invariants = self.shared.checks_invariants.get().then(|| Invariants {
@@ -307,28 +320,15 @@ impl Driver {
             _ => None,
         };
 
-        // Without a trace, the input's data is neither copied nor hashed.
-        let recorded = if self.host.recorder().is_enabled() {
-            if precedes_proposal {
-                self.core.step_before_proposal(input.clone(), &mut effects);
-            } else {
-                self.core.step(&input, &mut effects);
-            }
-            Some(input)
-        } else if precedes_proposal {
-            self.core.step_before_proposal(input, &mut effects);
-            None
-        } else {
-            self.core.step_with(input, &mut effects);
-            None
-        };
-
+        // Step the core, and reject effects that would hang or flood the driver.
+        let recorded = self.step_core(input, precedes_proposal, &mut effects);
         self.check(&effects);
         let after = self.core.state();
         let membership = self.core.membership();
         self.last_command = last_command(self.core.log(), before.commit_index, after.commit_index)
             .unwrap_or(self.last_command);
 
+        // Record the step, and then check it against the invariants of Raft.
         if let Some(input) = &recorded {
             let step = Step {
                 input,
@@ -355,18 +355,44 @@ impl Driver {
             );
         }
 
+        // Publish the new state to the handles.
         self.shared.joined.set(self.observer.has_joined());
         self.shared.set_state(after);
         if *self.shared.members.borrow() != *membership {
             *self.shared.members.borrow_mut() = membership.clone();
         }
 
+        // Perform the effects, and reuse their buffer in the next step.
         for effect in effects.drain(..) {
             self.perform(effect);
         }
-
         effects.shrink_to(MAX_SPARE_EFFECTS);
         self.effects = effects;
+    }
+
+    /// Passes an input to the core, and returns it if the trace needs it. Without a trace, the
+    /// input's data is neither copied nor hashed.
+    fn step_core(
+        &mut self,
+        input: Input,
+        precedes_proposal: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Input> {
+        if self.host.recorder().is_enabled() {
+            if precedes_proposal {
+                self.core.step_before_proposal(input.clone(), effects);
+            } else {
+                self.core.step(&input, effects);
+            }
+            return Some(input);
+        }
+
+        if precedes_proposal {
+            self.core.step_before_proposal(input, effects);
+        } else {
+            self.core.step_with(input, effects);
+        }
+        None
     }
 
     fn check(&self, effects: &[Effect]) {
@@ -429,39 +455,33 @@ impl Driver {
     /// Sends a request or a reply and records it.
     fn send(&mut self, effect: Effect) {
         match effect {
-            Effect::Send { to, .. } => {
+            Effect::Send { to, req, .. } => {
                 let Some(peer) = self.peers.get(&to).cloned() else { return };
-                let stamp = self.record_sent(&effect, None);
-                let Effect::Send { req, .. } = effect else { return };
-                let call = call(self.host.clone(), self.shared.clone(), peer, stamp, req);
+                let stamp =
+                    self.host.recorder().record(request_sent(self.me, to, &req), None, None);
+                let call = call(self.host.clone(), self.shared.clone(), peer, Some(stamp), req);
                 self.host.spawn(Box::pin(call));
             }
-            Effect::Reply { call, .. } => {
+            Effect::Reply { call, rep } => {
                 let Some(OpenCall { from, req, caller }) = self.calls.remove(&call) else { return };
-                let stamp = self.record_sent(&effect, Some((from, &req)));
-                if let (Effect::Reply { rep, .. }, Some(stamp)) = (effect, stamp) {
-                    // The caller may have stopped waiting.
-                    let _ = caller.send((rep, stamp));
-                }
+                let stamp = self.host.recorder().record(reply_sent(from, &req, &rep), None, None);
+                // The caller may have stopped waiting.
+                let _ = caller.send((rep, stamp));
             }
             _ => {}
         }
-    }
-
-    fn record_sent(&self, effect: &Effect, answers: Option<(Server, &Req)>) -> Option<Stamp> {
-        sent(self.me, effect, answers).map(|event| self.host.recorder().record(event, None, None))
     }
 
     /// Starts a sync if one is needed and none is in progress. Returns whether a sync has
     /// completed.
     fn poll_sync(&mut self, cx: &mut Context<'_>) -> bool {
         if self.sync.is_none() && self.release.needs_sync() {
-            self.sync = Some((self.release.last_write(), self.store.sync()));
+            self.sync = Some(Sync { upto: self.release.last_write(), result: self.store.sync() });
         }
 
-        let Some((upto, sync)) = &mut self.sync else { return false };
-        let upto = *upto;
-        let Poll::Ready(result) = sync.as_mut().poll(cx) else { return false };
+        let Some(sync) = &mut self.sync else { return false };
+        let upto = sync.upto;
+        let Poll::Ready(result) = sync.result.as_mut().poll(cx) else { return false };
         self.sync = None;
 
         if let Err(error) = result {
@@ -510,14 +530,11 @@ impl Driver {
         let Some(next) = self.timers.values().min().copied() else { return false };
         // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up
         // costs less than a new alarm for every heartbeat.
-        if self.alarm.as_ref().is_none_or(|(at, _)| *at > next || *at <= now) {
-            self.alarm = Some((next, self.host.sleep_until(next)));
-        }
-
-        match &mut self.alarm {
-            Some((_, alarm)) => Pin::new(alarm).poll(cx).is_ready(),
-            None => false,
-        }
+        let alarm = match &mut self.alarm {
+            Some(alarm) if now < alarm.at && alarm.at <= next => alarm,
+            _ => self.alarm.insert(Alarm { at: next, sleep: self.host.sleep_until(next) }),
+        };
+        alarm.sleep.as_mut().poll(cx).is_ready()
     }
 }
 

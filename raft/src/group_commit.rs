@@ -25,9 +25,15 @@ const MAX_BYTES: usize = 256 << 10;
 pub(crate) struct GroupCommit {
     waiting: Vec<(Vec<u8>, Proposer)>,
     bytes: usize,
-    /// The last index of the group that is being timed, and when it was proposed.
-    timed_group: Option<(Index, Duration)>,
+    /// The group whose commit time is being measured.
+    timed_group: Option<TimedGroup>,
+    /// Whether the last measurement exceeded [`MAX_COMMIT_TIME`].
     is_slow: bool,
+}
+
+struct TimedGroup {
+    last_index: Index,
+    proposed_at: Duration,
 }
 
 impl GroupCommit {
@@ -43,10 +49,13 @@ impl GroupCommit {
     /// Returns whether the waiting proposals should be passed to the core now.
     pub(crate) fn is_due(&mut self, state: &State, now: impl FnOnce() -> Duration) -> bool {
         let is_leader = state.role == Role::Leader;
-        if let Some((_, start)) =
-            self.timed_group.take_if(|(index, _)| !is_leader || state.commit_index >= *index)
+
+        // End the measurement once its group is committed, or this server no longer leads.
+        if let Some(group) = &self.timed_group
+            && (!is_leader || state.commit_index >= group.last_index)
         {
-            self.is_slow = now().saturating_sub(start) > MAX_COMMIT_TIME;
+            self.is_slow = now().saturating_sub(group.proposed_at) > MAX_COMMIT_TIME;
+            self.timed_group = None;
         }
 
         let is_full = self.waiting.len() >= MAX_PROPOSALS || self.bytes >= MAX_BYTES;
@@ -56,7 +65,10 @@ impl GroupCommit {
 
     /// Removes the waiting proposals, which will follow the entry at `last_index`.
     pub(crate) fn take(&mut self, last_index: Index, now: Duration) -> Vec<(Vec<u8>, Proposer)> {
-        self.timed_group.get_or_insert((last_index + self.waiting.len() as Index, now));
+        if self.timed_group.is_none() {
+            let last_index = last_index + self.waiting.len() as Index;
+            self.timed_group = Some(TimedGroup { last_index, proposed_at: now });
+        }
         self.bytes = 0;
         std::mem::take(&mut self.waiting)
     }

@@ -34,6 +34,8 @@ pub(crate) struct InFlightMessage {
     bytes: u64,
     /// The size of this message plus the bytes that were in flight ahead of it.
     queued_bytes: u64,
+    /// The time after which it counts as lost.
+    pub(crate) timeout: Duration,
 }
 
 impl Default for Inflight {
@@ -43,18 +45,19 @@ impl Default for Inflight {
 }
 
 impl Inflight {
-    /// Records an outgoing message, and returns it along with its timeout.
-    pub(crate) fn record_send(&self, bytes: usize) -> (InFlightMessage, Duration) {
+    /// Records an outgoing message, and computes its timeout.
+    pub(crate) fn record_send(&self, bytes: usize) -> InFlightMessage {
         let bytes = bytes as u64;
         let queued_bytes = self.in_flight.get() + bytes;
         self.in_flight.set(queued_bytes);
 
-        let needed = if queued_bytes < NEGLIGIBLE_BYTES {
+        let transmission_micros = if queued_bytes < NEGLIGIBLE_BYTES {
             0
         } else {
             queued_bytes.saturating_mul(1_000_000) / self.speed.get()
         };
-        (InFlightMessage { bytes, queued_bytes }, MIN_TIMEOUT + Duration::from_micros(needed))
+        let timeout = MIN_TIMEOUT + Duration::from_micros(transmission_micros);
+        InFlightMessage { bytes, queued_bytes, timeout }
     }
 
     /// Records that a call has finished. `round_trip` is its round-trip time, or `None` if the call

@@ -12,6 +12,7 @@ use crate::core::{
     Config, Core, Effect, Entry, Index, Input, Log, Membership, Saved, Server, State,
 };
 use labrpc::{decode, encode};
+use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -203,9 +204,17 @@ impl Hash for Box<dyn ExternalCore> {
 /// Sends a request to the process that runs the core and returns the response.
 pub type CoreTransport = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
 
-/// A response: the effects of a step, the state after it, the configuration if it changed, and the
-/// requested part of the log.
-type Answer = (Vec<Effect>, State, Option<Membership>, Option<Log>);
+/// The response to one request.
+#[derive(Serialize, Deserialize)]
+struct Response {
+    effects: Vec<Effect>,
+    /// The state after the step.
+    state: State,
+    /// The configuration, if it has changed.
+    membership: Option<Membership>,
+    /// The part of the log that the driver needs, if any.
+    log: Option<Log>,
+}
 
 /// The driver's proxy for a core in another process.
 struct RemoteCore {
@@ -227,13 +236,13 @@ pub fn start_isolated(
     mut transport: CoreTransport,
 ) -> StartedCore {
     let answer = transport(&encode(&(me, config, saved, whole_log)));
-    let (effects, state, membership, log) = decode_response(me, &answer);
+    let Response { effects, state, membership, log } = decode_response(me, &answer);
     let membership = membership.unwrap_or_default();
     let log = log.unwrap_or_default();
     (Box::new(RemoteCore { me, transport, state, membership, log }), effects)
 }
 
-fn decode_response(me: Server, answer: &[u8]) -> Answer {
+fn decode_response(me: Server, answer: &[u8]) -> Response {
     decode(answer).unwrap_or_else(|_| {
         panic!("the core of {me} returned invalid output: its response cannot be decoded")
     })
@@ -241,7 +250,7 @@ fn decode_response(me: Server, answer: &[u8]) -> Answer {
 
 impl AnyCore for RemoteCore {
     fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
-        let (mut effects, state, membership, log) =
+        let Response { mut effects, state, membership, log } =
             decode_response(self.me, &(self.transport)(&encode(input)));
         self.state = state;
         self.log = log.unwrap_or_default();
@@ -280,43 +289,53 @@ impl CoreServer {
     /// # Panics
     /// Panics if the request cannot be decoded or if the core panics.
     pub fn answer(&mut self, request: &[u8]) -> Vec<u8> {
-        let mut effects = Vec::new();
         let committed = self.core.as_ref().map_or(0, |core| core.state().commit_index);
-        let (core, log) = match &mut self.core {
-            Some(core) => {
-                let input: Input = decode(request).expect("the driver sends a valid input");
-                // After a snapshot, the driver also reads the last entry that the snapshot covers.
-                let from = match &input {
-                    Input::Snapshot { index, .. } => Some(committed.min(*index)),
-                    _ => None,
-                };
+        let mut effects = Vec::new();
+        let mut log = None;
 
-                core.step(input, &mut effects);
-                let has_committed = core.state().commit_index > committed;
-                (
-                    &*core,
-                    from.or(has_committed.then_some(committed))
-                        .map(|from| committed_since(core, from)),
-                )
-            }
-            empty_slot => {
+        // The first request starts the core, and every later one is an input.
+        let core = match &mut self.core {
+            None => {
                 let (me, config, saved, whole_log) =
                     decode(request).expect("the driver's first request starts the core");
                 self.whole_log = whole_log;
-                let (core, first) = TestedCore::restore(me, config, saved);
-                effects = first;
-                (&*empty_slot.insert(core), None)
+                let core;
+                (core, effects) = TestedCore::restore(me, config, saved);
+                self.core.insert(core)
+            }
+            Some(core) => {
+                let input = decode(request).expect("the driver sends a valid input");
+                log = step_remotely(core, input, &mut effects);
+                core
             }
         };
-
-        let log = if self.whole_log { Some(outline(core, committed)) } else { log };
-        let membership = (*core.membership() != self.last_membership).then(|| core.membership());
-        let answer = encode(&(effects, core.state(), membership, log));
-
-        if let Some(membership) = membership {
-            self.last_membership = membership.clone();
+        if self.whole_log {
+            log = Some(outline(core, committed));
         }
-        answer
+
+        let mut membership = None;
+        if *core.membership() != self.last_membership {
+            self.last_membership = core.membership().clone();
+            membership = Some(self.last_membership.clone());
+        }
+        encode(&Response { effects, state: core.state(), membership, log })
+    }
+}
+
+/// Steps a core, and returns the part of its log that the driver reads after this step.
+fn step_remotely(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect>) -> Option<Log> {
+    let committed = core.state().commit_index;
+    let snapshot_index = match input {
+        Input::Snapshot { index, .. } => Some(index),
+        _ => None,
+    };
+    core.step(input, effects);
+
+    match snapshot_index {
+        // After a snapshot, the driver also reads the last entry that the snapshot covers.
+        Some(index) => Some(committed_since(core, committed.min(index))),
+        None if core.state().commit_index > committed => Some(committed_since(core, committed)),
+        None => None,
     }
 }
 

@@ -140,7 +140,7 @@ impl Raft {
         start_core: impl FnOnce(Server, Config, Saved) -> StartedCore,
     ) -> Raft {
         let durability = config.durability;
-        let first = Membership::of(config.voters.iter().copied());
+        let members = Membership::of(config.voters.iter().copied());
 
         // The log can be large. The core has its own copy, so keep this one only for tracing.
         let recorded = if host.recorder().is_enabled() {
@@ -154,7 +154,7 @@ impl Raft {
         };
 
         let core = start_core(me, config, saved);
-        let start = InitialState { durability, first, store, saved: recorded, core };
+        let start = InitialState { durability, members, store, saved: recorded, core };
         Raft { shared: Driver::start(host, me, peers.into_iter().collect(), start, deliver) }
     }
 
@@ -241,11 +241,15 @@ impl Raft {
             commands.into_iter().map(|command| self.submit(command, true)).collect();
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
-            results.push(answer.await.map_or(Err(ProposeError::Gone), |result| Ok(result?)));
+            results.push(match answer.await {
+                Ok(result) => result.map_err(ProposeError::NotLeader),
+                Err(_) => Err(ProposeError::Gone),
+            });
         }
         results
     }
 
+    /// Puts a proposal into the inbox. If it `is_batched`, it takes part in group commit.
     fn submit(
         &self,
         command: Vec<u8>,

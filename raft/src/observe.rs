@@ -18,14 +18,14 @@ mod requests;
 
 use crate::core::{
     Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer,
-    VoteArgs, Write, reserved,
+    VoteArgs, Write,
 };
 use effects::{
     append_entry, change_event, delivery_event, snapshot_taken, unanswered, write_event,
 };
-use entries::{configuration, configurations, ids, member_lists};
+use entries::{configurations, member_lists, restored_events};
 use labrpc::Recorder;
-use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
+use labrpc::schema::{Event, RejectReason, Stamp};
 use requests::OpenRequests;
 use std::collections::BTreeSet;
 
@@ -114,39 +114,16 @@ impl Observer {
     /// Records the server's startup: the state it loaded from disk and the snapshot it restored.
     pub fn started(&self, state: State, saved: &Saved, effects: &[Effect], recorder: &Recorder) {
         let server_id = self.me;
-        recorder.record(Event::ServerStart { server_id }, Some(state.into()), None);
-
+        let mut events = vec![Event::ServerStart { server_id }];
         if *saved != Saved::default() {
-            let base = saved.log.base().0;
-            let log = &saved.log;
-            let (snap_index, snap_term) =
-                saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
-
-            let snapshot_members =
-                saved.snap.as_ref().and_then(|snap| reserved::split_snapshot(&snap.data).0);
-            let snapshot_configuration =
-                snapshot_members.map(|members| configuration(snap_index, snap_term, &members));
-            for event in
-                snapshot_configuration.into_iter().chain(configurations(log.entries(), base + 1))
-            {
-                recorder.record(event, Some(state.into()), None);
-            }
-
-            let entries = ids(log.entries(), base + 1).filter(|id| id.0 > snap_index);
-            let restored = Event::Restored {
-                term: saved.hard.term,
-                voted_for: saved.hard.vote,
-                snap_index,
-                snap_term,
-                entries: entries.collect(),
-            };
-            recorder.record(restored, Some(state.into()), None);
+            events.extend(restored_events(saved));
         }
+        events.extend(effects.iter().filter_map(delivery_event));
+        events.push(Event::ServerJoining { server_id });
 
-        for event in effects.iter().filter_map(delivery_event) {
+        for event in events {
             recorder.record(event, Some(state.into()), None);
         }
-        recorder.record(Event::ServerJoining { server_id }, Some(state.into()), None);
     }
 
     /// Records all events for one step.
@@ -160,43 +137,13 @@ impl Observer {
         if let Some(event) = unanswered(&step) {
             recorder.record(event, None, None);
         }
-        match step.input {
-            Input::Request { from, req, .. } => {
-                self.record_received(
-                    &step,
-                    (req.kind(), req.term(), request_details(req)),
-                    *from,
-                    recorder,
-                );
-            }
-            Input::Reply { from, req, rep: Some(rep), .. } => {
-                self.record_received(
-                    &step,
-                    (rep.kind(), rep.term(), reply_details(req, rep)),
-                    *from,
-                    recorder,
-                );
-            }
-            // A leader may ignore this timer, or use it to step down.
-            Input::Timer(Timer::Election)
-                if step.before.role != Role::Leader
-                    || matches!(step.after.role, Role::PreCandidate | Role::Candidate) =>
-            {
-                record(Event::CoordFail { server_id: self.me });
-            }
-            Input::Timer(_) | Input::Reply { rep: None, .. } | Input::Propose { .. } => {}
-            Input::Change { .. } | Input::Transfer { .. } => {}
-            Input::Snapshot { .. }
-            | Input::Written(_)
-            | Input::Read { .. }
-            | Input::Joined { .. } => {}
-        }
+        self.record_input(&step, recorder);
 
+        // Record what the server has decided and written.
         self.record_candidacy(&step, &mut record);
         if let Some(event) = snapshot_taken(&step) {
             record(event);
         }
-
         for effect in step.effects {
             if let Effect::Write(Write::Log(change)) | Effect::Changed(change) = effect {
                 for event in configurations(&change.entries, change.from) {
@@ -206,10 +153,12 @@ impl Observer {
             self.record_effect(&step, effect, &mut record);
         }
 
+        // Record how its configuration, its role and its commit index have changed.
         self.record_reconfiguration(&step, &mut record);
         self.record_election(&step, &mut record);
         self.record_commits(&step, &mut record);
 
+        // Record what it passes on to its service and to its followers.
         for event in step.effects.iter().filter_map(delivery_event) {
             record(event);
         }
@@ -222,7 +171,7 @@ impl Observer {
 
         self.record_join(&step, &mut record);
         self.record_failures(&step, &mut record);
-        self.timer_fired(&step, last, recorder);
+        self.record_timer(&step, last, recorder);
     }
 
     /// Processes a step that is not recorded. `leader_commit` is the term and commit index if the
@@ -236,7 +185,7 @@ impl Observer {
 
     /// Records a timer that changed the state, unless another event in the step already shows the
     /// change. Every state change needs a record.
-    fn timer_fired(&self, step: &Step<'_>, last: Option<Stamp>, recorder: &Recorder) {
+    fn record_timer(&self, step: &Step<'_>, last: Option<Stamp>, recorder: &Recorder) {
         if let Input::Timer(timer) = step.input
             && step.before != step.after
             && recorder.last() == last
@@ -245,18 +194,34 @@ impl Observer {
         }
     }
 
-    fn record_received(
-        &self,
-        step: &Step<'_>,
-        (kind, term, details): (Kind, Term, Option<Says>),
-        from: Server,
-        recorder: &Recorder,
-    ) {
-        let armed = step.effects.iter().filter_map(|effect| match effect {
-            Effect::SetTimer(timer, _) => Some(*timer),
-            _ => None,
-        });
-        let event = Event::Recv { kind, from, term, armed: armed.collect(), says: details };
+    /// Records a message that has arrived, or an election timeout.
+    fn record_input(&self, step: &Step<'_>, recorder: &Recorder) {
+        let (from, kind, term, says) = match step.input {
+            Input::Request { from, req, .. } => {
+                (*from, req.kind(), req.term(), request_details(req))
+            }
+            Input::Reply { from, req, rep: Some(rep), .. } => {
+                (*from, rep.kind(), rep.term(), reply_details(req, rep))
+            }
+            // A leader may ignore this timer, or use it to step down.
+            Input::Timer(Timer::Election)
+                if step.before.role != Role::Leader
+                    || matches!(step.after.role, Role::PreCandidate | Role::Candidate) =>
+            {
+                let event = Event::CoordFail { server_id: self.me };
+                recorder.record(event, Some(step.after.into()), None);
+                return;
+            }
+            _ => return,
+        };
+
+        let mut armed = Vec::new();
+        for effect in step.effects {
+            if let Effect::SetTimer(timer, _) = effect {
+                armed.push(*timer);
+            }
+        }
+        let event = Event::Recv { kind, from, term, armed, says };
         recorder.record(event, Some(step.after.into()), step.cause);
     }
 
@@ -267,15 +232,13 @@ impl Observer {
         let sends = |is_match: fn(&Req) -> bool| {
             effects.iter().any(|effect| matches!(effect, Effect::Send { req, .. } if is_match(req)))
         };
-        let moved = after.term > before.term || after.role != before.role;
+        let has_new_role_or_term = after.term > before.term || after.role != before.role;
+        let has_won = after.role == Role::Leader && after.term == before.term;
 
-        if before.role == Role::Candidate
-            && moved
-            && !(after.role == Role::Leader && after.term == before.term)
-        {
+        if before.role == Role::Candidate && has_new_role_or_term && !has_won {
             record(Event::ProposalRejected { server_id, term: before.term });
         }
-        if before.role == Role::Leader && moved {
+        if before.role == Role::Leader && has_new_role_or_term {
             record(Event::CoordStepDown { server_id, term: before.term });
         }
 
@@ -392,11 +355,11 @@ impl Observer {
         if self.members.as_ref() == Some(step.membership) {
             return;
         }
-        let had_members = self.members.replace(step.membership.clone()).is_some();
-        if had_members {
+        if self.members.is_some() {
             let (voters, voters_outgoing, learners) = member_lists(step.membership);
             record(Event::ConfigChange { voters, voters_outgoing, learners });
         }
+        self.members = Some(step.membership.clone());
     }
 
     fn record_election(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
@@ -452,7 +415,9 @@ impl Observer {
             Input::Timer(Timer::Quorum) => {
                 let responders = std::mem::take(&mut self.responsive_servers);
                 for server_id in step.membership.others(self.me) {
-                    if !responders.contains(&server_id) && self.failed_servers.insert(server_id) {
+                    if !responders.contains(&server_id) && !self.failed_servers.contains(&server_id)
+                    {
+                        self.failed_servers.insert(server_id);
                         record(Event::ServerFail { server_id });
                     }
                 }
@@ -464,14 +429,14 @@ impl Observer {
     /// Records that the server has caught up, once it reaches the commit index that a leader
     /// reported or becomes the leader.
     fn record_join(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
-        let leader_commit = match step.input {
+        let has_caught_up = match step.input {
             Input::Request { req: Req::Append(args), .. } => {
                 args.term == step.after.term && step.after.commit_index >= args.commit
             }
             _ => step.after.role == Role::Leader,
         };
 
-        if leader_commit && !self.joined {
+        if has_caught_up && !self.joined {
             self.joined = true;
             record(Event::ServerJoined { server_id: self.me });
         }

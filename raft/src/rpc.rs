@@ -41,9 +41,7 @@ impl Req {
             Req::VoteNow(args) => RaftRpcRequest::RequestVoteNow { args },
         }
     }
-}
 
-impl Req {
     /// Returns a copy of a request in the core's representation.
     pub(crate) fn copy_request(request: &RaftRpcRequest) -> Req {
         match request {
@@ -86,13 +84,6 @@ pub fn describe(bytes: &[u8], reply: bool) -> Option<Kind> {
     if reply {
         decode::<RaftRpcResponse>(bytes).ok().map(|response| Rep::from_rpc(response).kind())
     } else {
-        decode::<RaftRpcRequest>(bytes).ok().map(|request| match request {
-            RaftRpcRequest::PreVote { .. } => Kind::PreVoteRequest,
-            RaftRpcRequest::RequestVote { .. } => Kind::VoteRequest,
-            RaftRpcRequest::AppendEntries { .. } => Kind::AppendRequest,
-            RaftRpcRequest::InstallSnapshot { .. } => Kind::InstallRequest,
-            RaftRpcRequest::TimeoutNow { .. } => Kind::TimeoutNowRequest,
-            RaftRpcRequest::RequestVoteNow { .. } => Kind::VoteRequest,
-        })
+        decode::<RaftRpcRequest>(bytes).ok().map(|request| Req::from_rpc(request).kind())
     }
 }

@@ -58,7 +58,8 @@ pub fn check<'a>(
             }
             Effect::Reply { call, rep } => {
                 // `request_of` still finds a call that an earlier effect of this step has answered.
-                let Some(req) = request_of(*call).filter(|_| !answered.contains(call)) else {
+                let request = if answered.contains(call) { None } else { request_of(*call) };
+                let Some(req) = request else {
                     return Err(format!(
                         "it sends {} that no server is waiting for",
                         rep.kind().phrase()
@@ -145,8 +146,18 @@ impl Invariants {
         if effects.iter().any(|effect| assumes_commit_beyond(effect, after.commit_index)) {
             return Some("it treated an entry as committed too early");
         }
-        if !effects.iter().all(|effect| advance_delivered(effect, delivered)) {
-            return Some("it applied entries out of order");
+
+        // Deliveries must advance. Only a snapshot may repeat the last index.
+        for effect in effects {
+            let (index, is_in_order) = match effect {
+                Effect::Apply { index, .. } => (*index, *index > *delivered),
+                Effect::Restore(snap) => (snap.index, snap.index >= *delivered),
+                _ => continue,
+            };
+            *delivered = index;
+            if !is_in_order {
+                return Some("it applied entries out of order");
+            }
         }
         None
     }
@@ -159,15 +170,6 @@ fn assumes_commit_beyond(effect: &Effect, commit_index: Index) -> bool {
         Effect::Write(Write::Snapshot(snap)) => snap.index > commit_index,
         Effect::Send { req: Req::Append(args), .. } => args.commit > commit_index,
         _ => false,
-    }
-}
-
-/// Sets `delivered` to the index that an effect delivers. Returns `false` if it is out of order.
-fn advance_delivered(effect: &Effect, delivered: &mut Index) -> bool {
-    match effect {
-        Effect::Apply { index, .. } => std::mem::replace(delivered, *index) < *index,
-        Effect::Restore(snap) => std::mem::replace(delivered, snap.index) <= snap.index,
-        _ => true,
     }
 }
 

@@ -103,7 +103,8 @@ impl Shared {
     pub(crate) fn record_contact(&self, from: Server, at: Duration, confirmed: Index) {
         let mut peers = self.peer_info.borrow_mut();
         let peer = peers.entry(from).or_default();
-        (peer.at, peer.matched) = (at, peer.matched.max(confirmed));
+        peer.at = at;
+        peer.matched = peer.matched.max(confirmed);
     }
 
     /// Records the round-trip time of a message.

@@ -7,7 +7,7 @@
 //!
 //! This module does not decide when to write, and never blocks on a sync.
 
-use crate::core::{Change, Durable, Index, Saved, Snap, Write};
+use crate::core::{Change, Durable, Index, Saved, Write};
 use labrpc::{Disk, LocalBoxFuture, decode, encode};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -118,6 +118,8 @@ impl Storage {
         if self.is_stored(&write) {
             return durable(&self.image);
         }
+
+        // A compaction replaces all records with the complete state. Other writes are appended.
         apply(&mut self.image, &write);
         if matches!(write, Write::Compact { .. }) {
             let number = self.disk.write(&encode(&Record::Everything(self.image.clone())));
@@ -169,17 +171,20 @@ impl Store for Storage {
 
 /// Removes the leading entries of a change that are already on disk.
 fn skip_stored_entries(saved: &Saved, change: &mut Change) {
-    // Otherwise, `apply` would discard the stored entries, or compact the log sooner than the core.
-    let follows =
-        |snap: &Snap| change.from > snap.index && saved.log.term_at(snap.index) == Some(snap.term);
-    if saved.snap.as_ref().is_none_or(follows) {
-        let stored = (change.from..=saved.log.last_index())
-            .zip(&change.entries)
-            .take_while(|(index, entry)| saved.log.entry(*index) == Some(entry))
-            .count();
-        change.entries.drain(..stored);
-        change.from += stored as u64;
+    // Leave the change whole unless it follows the snapshot in a log that agrees with the snapshot.
+    // `apply` would otherwise discard the stored entries, or compact the log sooner than the core.
+    if let Some(snap) = &saved.snap
+        && (change.from <= snap.index || saved.log.term_at(snap.index) != Some(snap.term))
+    {
+        return;
     }
+
+    let stored = (change.from..=saved.log.last_index())
+        .zip(&change.entries)
+        .take_while(|(index, entry)| saved.log.entry(*index) == Some(entry))
+        .count();
+    change.entries.drain(..stored);
+    change.from += stored as u64;
 }
 
 /// Returns the size of the snapshot's data in bytes, or 0 without a snapshot.
@@ -189,12 +194,15 @@ pub fn snapshot_bytes(saved: &Saved) -> u64 {
 
 /// Returns the durable state of a disk with this content.
 pub fn durable(saved: &Saved) -> Durable {
-    let log = (saved.log.last_index(), saved.log.last_term());
-    let snap = saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
+    let mut last = (saved.log.last_index(), saved.log.last_term());
+    let Some(snap) = &saved.snap else { return Durable { hard: saved.hard, last, snap: 0 } };
+
     // A snapshot that was just received replaces a log that lacks its last entry, even a longer one.
-    let replaces_log = snap.0 > saved.log.base().0 && saved.log.term_at(snap.0) != Some(snap.1);
-    let last = if replaces_log { snap } else { log };
-    Durable { hard: saved.hard, last, snap: snap.0 }
+    let (base_index, _) = saved.log.base();
+    if snap.index > base_index && saved.log.term_at(snap.index) != Some(snap.term) {
+        last = (snap.index, snap.term);
+    }
+    Durable { hard: saved.hard, last, snap: snap.index }
 }
 
 /// Applies a write to the saved state.
@@ -212,11 +220,12 @@ pub fn apply(saved: &mut Saved, write: &Write) {
         }
         Write::Snapshot(snap) => saved.snap = Some(snap.clone()),
         Write::Compact { upto } => {
-            let term =
-                saved.snap.as_ref().filter(|snap| snap.index == *upto).map(|snap: &Snap| snap.term);
-            // If no snapshot covers the entries, they are lost. That is a bug in the server, and a
-            // rule will report it.
-            let term = term.or_else(|| saved.log.term_at(*upto)).unwrap_or(0);
+            let term = match &saved.snap {
+                Some(snap) if snap.index == *upto => snap.term,
+                // If no snapshot covers the entries, they are lost. That is a bug in the server,
+                // and a rule will report it.
+                _ => saved.log.term_at(*upto).unwrap_or(0),
+            };
             saved.log.compact((*upto, term));
         }
     }

@@ -193,6 +193,8 @@ impl Bounds {
                 Some((key, value)) => bounds.set(key, value)?,
             }
         }
+
+        // Check that the bounds fit together.
         if bounds.get("servers") < 2 {
             return Err(BoundsError::Inconsistent("servers must be at least 2"));
         }
@@ -216,26 +218,27 @@ impl Bounds {
             preset.ok_or_else(|| BoundsError::UnknownPreset(name.to_owned()))?;
         self.name = name.to_owned();
         self.disks = disks.iter().map(|line| (*line).to_owned()).collect();
-        numbers
-            .split(' ')
-            .filter_map(|word| word.split_once('='))
-            .try_for_each(|(key, value)| self.set(key, value))
+        for (key, value) in numbers.split(' ').filter_map(|word| word.split_once('=')) {
+            self.set(key, value)?;
+        }
+        Ok(())
     }
 
     fn set(&mut self, key: &str, value: &str) -> Result<(), BoundsError> {
-        let setting = KEYS.iter().find(|(key_name, ..)| *key_name == key);
-        let &(key, _, maximum, _) =
-            setting.ok_or_else(|| BoundsError::UnknownKey(key.to_owned()))?;
-        let minimum = u64::from(matches!(key, "link" | "entries" | "chunk" | "states"));
-        let number = value.parse().ok().filter(|number| (minimum..=maximum).contains(number));
-        let number = number.ok_or_else(|| BoundsError::OutOfRange {
-            key,
-            value: value.to_owned(),
-            minimum,
-            maximum,
-        })?;
-        self.limits.insert(key, number);
-        Ok(())
+        let Some(&(key, _, maximum, _)) = KEYS.iter().find(|(known, ..)| *known == key) else {
+            return Err(BoundsError::UnknownKey(key.to_owned()));
+        };
+        let minimum = match key {
+            "link" | "entries" | "chunk" | "states" => 1,
+            _ => 0,
+        };
+        match value.parse() {
+            Ok(number) if (minimum..=maximum).contains(&number) => {
+                self.limits.insert(key, number);
+                Ok(())
+            }
+            _ => Err(BoundsError::OutOfRange { key, value: value.to_owned(), minimum, maximum }),
+        }
     }
 
     /// Returns the value of a key in [`KEYS`].
@@ -273,12 +276,18 @@ impl Bounds {
         };
         let server_names = join_names(self.servers());
         let mut lines = vec![format!("servers {server_names}"), format!("real {server_names}")];
-        lines.extend(
-            self.has_membership_changes().then(|| format!("voters {}", join_names(self.voters()))),
-        );
-        lines.extend(self.mode().map(|mode| format!("mode {mode}")));
-        lines.extend((self.get("log") > 0).then(|| "replicate".to_owned()));
-        lines.extend((self.get("disk") > 0).then(|| "durable".to_owned()));
+        if self.has_membership_changes() {
+            lines.push(format!("voters {}", join_names(self.voters())));
+        }
+        if let Some(mode) = self.mode() {
+            lines.push(format!("mode {mode}"));
+        }
+        if self.get("log") > 0 {
+            lines.push("replicate".to_owned());
+        }
+        if self.get("disk") > 0 {
+            lines.push("durable".to_owned());
+        }
         lines.push(format!("max_entries {}", self.get("entries")));
         lines.push(format!("max_chunk {}", self.get("chunk")));
         lines.extend(self.disks.iter().cloned());

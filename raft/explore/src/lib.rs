@@ -24,8 +24,11 @@ mod summary;
 
 use bounds::Bounds;
 use labrpc::{decode, encode};
+use properties::PropertyViolation;
 use raft::attacks;
 use raft::core::UnsafeMode;
+use script_writer::{NotDeterministic, checked_script};
+use search::SearchResult;
 
 /// The histories found by an exploration, as scripts. If one violates a property, the result holds
 /// that history along with the property's name, its source and a description. Otherwise it holds
@@ -40,19 +43,22 @@ const MAX_STATES: u64 = 8_000_000;
 /// Explores within the bounds. If no violation is found, returns `samples` histories in addition to
 /// the last one.
 pub fn explore(bounds: &Bounds, samples: u32) -> ExplorationResult {
-    match search::search(&bounds.with_max_states(MAX_STATES), false, samples, &mut |_| {}).1 {
-        search::SearchResult::NoViolation(paths) => {
-            let scripts = paths.iter().map(|path| script_writer::checked_script(bounds, path));
-            scripts.collect::<Result<_, _>>().map(|scripts| (scripts, None))
+    let (_, result) =
+        search::search(&bounds.with_max_states(MAX_STATES), false, samples, &mut |_| {});
+    match result {
+        SearchResult::NoViolation(paths) => {
+            let mut scripts = Vec::new();
+            for path in &paths {
+                scripts.push(checked_script(bounds, path).map_err(|NotDeterministic| None)?);
+            }
+            Ok((scripts, None))
         }
-        search::SearchResult::Counterexample(path, broken) => script_writer::script(bounds, &path)
-            .map(|script| {
-                let (property, source) = (broken.property.to_owned(), broken.source.to_owned());
-                (vec![script], Some((property, source, broken.message)))
-            }),
-        search::SearchResult::Unfinished(reason) => return Err(Some(reason)),
+        SearchResult::Counterexample(path, PropertyViolation { property, source, message }) => {
+            let script = script_writer::script(bounds, &path).map_err(|NotDeterministic| None)?;
+            Ok((vec![script], Some((property.to_owned(), source.to_owned(), message))))
+        }
+        SearchResult::Unfinished(reason) => Err(Some(reason)),
     }
-    .map_err(|script_writer::NotDeterministic| None)
 }
 
 /// The number of sample histories sent to the judging program, which replays them on cores that

@@ -45,7 +45,8 @@ struct Transition {
     violation: Option<Box<PropertyViolation>>,
 }
 
-/// The layout of a row: the budget, the history, the servers, then the messages in flight.
+/// The layout of a row: the budget (how many more actions of each kind the bounds allow), the
+/// history, the servers, then the messages in flight.
 const BUDGET_OFFSET: usize = 0;
 const HISTORY_OFFSET: usize = 2;
 const SERVERS_OFFSET: usize = 3;
@@ -56,6 +57,9 @@ const BUDGETS: [&str; 11] = [
     "timeouts", "heartbeats", "checks", "proposals", "snapshots", "crashes", "duplicates", "failures",
     "changes", "transfers", "waits",
 ];
+const ELECTION_TIMEOUTS: usize = 0;
+const HEARTBEATS: usize = 1;
+const QUORUM_CHECKS: usize = 2;
 const PROPOSALS: usize = 3;
 const SNAPSHOTS: usize = 4;
 const CRASHES: usize = 5;
@@ -332,7 +336,8 @@ impl States {
         }
     }
 
-    /// Returns the sets of voters that may be requested from a server.
+    /// Returns the sets of voters that may be requested from a server, as bitmasks: those that
+    /// differ from its current voters in at least one server, and in no more than the bounds allow.
     fn changes(&self, summary: &Summary) -> impl Iterator<Item = u8> {
         let voters =
             summary.voters.iter().fold(0, |bits, server| bits | 1 << self.index_of(*server));
@@ -343,9 +348,8 @@ impl States {
 
     /// Returns the servers in a bitmask.
     pub(crate) fn servers_in_mask(&self, bits: u8) -> Vec<Server> {
-        let selected_server =
-            |(index, server): (usize, &Server)| (bits >> index & 1 == 1).then_some(*server);
-        self.servers.iter().enumerate().filter_map(selected_server).collect()
+        let is_selected = |server: &Server| bits & (1 << self.index_of(*server)) != 0;
+        self.servers.iter().copied().filter(is_selected).collect()
     }
 
     fn index_of(&self, server: Server) -> usize {
@@ -394,6 +398,7 @@ impl States {
         }
     }
 
+    /// Replaces the server state and the messages of an outcome with their numbers.
     fn intern(&mut self, outcome: Outcome) -> Transition {
         let (number, is_new) = self.server_states.insert_full(outcome.server);
         if is_new {
@@ -423,6 +428,7 @@ impl States {
 
     /// Appends a message to its link. If the link is full, its oldest message is lost.
     fn send(&self, next: &mut Vec<u32>, number: u32) {
+        // The messages in flight are sorted by link, and within a link by age.
         let link_of = |number: u32| (self.packet(number).from, self.packet(number).to);
         let first = SERVERS_OFFSET + self.servers.len();
         let start =
@@ -450,6 +456,7 @@ impl States {
                 _ => {}
             }
         }
+
         for other in (0..self.servers.len()).filter(|other| *other != server) {
             let state = next[SERVERS_OFFSET + other];
             if self.summaries[state as usize].callers.contains(&crashed) {
@@ -485,17 +492,19 @@ impl States {
 
 fn timer_budget_index(timer: Timer) -> usize {
     match timer {
-        Timer::Election => 0,
-        Timer::Heartbeat => 1,
-        Timer::Quorum => 2,
+        Timer::Election => ELECTION_TIMEOUTS,
+        Timer::Heartbeat => HEARTBEATS,
+        Timer::Quorum => QUORUM_CHECKS,
         Timer::CatchUp | Timer::Transfer => CHANGE_TIMEOUTS,
     }
 }
 
+/// Returns how many more actions of a kind are allowed. Each number holds eight such counts.
 fn remaining(row: &[u32], index: usize) -> u32 {
     row[BUDGET_OFFSET + index / 8] >> (4 * (index % 8)) & 15
 }
 
+/// Counts one action of a kind against the budget.
 fn spend(row: &mut [u32], index: usize) {
     row[BUDGET_OFFSET + index / 8] -= 1 << (4 * (index % 8));
 }

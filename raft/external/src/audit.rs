@@ -55,7 +55,7 @@ impl Incarnation {
         Incarnation { me, is_restarted, history: Vec::new() }
     }
 
-    /// Sends the same lines to a new server with this ID.
+    /// Sends the same lines to a new server with this ID. Returns the first answer that differs.
     pub(crate) fn replay(
         &self,
         process: &mut Process,
@@ -78,12 +78,17 @@ impl Incarnation {
     /// Returns whether a new process answers all lines so far, and then this one.
     pub(crate) fn answers_alone(&self, line: &Line) -> bool {
         let Ok(mut process) = exchange::start_process() else { return false };
-        let mut lines = self.history.iter().map(|old| old.line.clone()).chain([line.to_json()]);
         let id = process::new_id();
-        lines.all(|line| ask(&mut process, Some(id), line).is_ok())
+        for exchange in &self.history {
+            if ask(&mut process, Some(id), exchange.line.clone()).is_err() {
+                return false;
+            }
+        }
+        ask(&mut process, Some(id), line.to_json()).is_ok()
     }
 
-    /// A second replay shows whether the process's past can explain a difference.
+    /// Replays the incarnation alone. If that differs from the run, replays it again: two replays
+    /// that agree point to shared state, and two that differ point to a clock or random numbers.
     fn check(&self) -> Result<(), Breach> {
         let Some(first) = self.replay_alone()? else { return Ok(()) };
         let is_repeatable = self.replay_alone()?.is_some_and(|second| {
@@ -116,11 +121,11 @@ impl Difference {
     }
 }
 
-/// Takes the history of an incarnation that has ended.
+/// Makes an incarnation that has ended a candidate for a replay, and takes its history.
 pub(crate) fn offer(ended: &mut Incarnation) {
     let history = std::mem::take(&mut ended.history);
     let ended = Rc::new(Incarnation { history, ..*ended });
-    // A server can outlive the thread's other values.
+    // Ignore the error, which means that the thread is ending and has dropped `CANDIDATES`.
     let _ = CANDIDATES.try_with(|candidates| candidates.borrow_mut().add(ended));
 }
 
@@ -158,16 +163,19 @@ pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
         _ if run.seed.is_multiple_of(SEEDS) => 1,
         _ => 0,
     };
+
+    // Choose the last incarnations of a failed run, a sample of all, and a sample of the restarted
+    // ones, because only those can show what survives a crash.
     let mut chosen = Vec::new();
     if run.has_failed {
         chosen.extend(candidates.latest);
     }
     let sample = candidates.sample.iter().map(|(_, incarnation)| incarnation);
     chosen.extend(sample.clone().take(sample_size).cloned());
-    // Only these can show what survives a crash.
     let restarted = sample.filter(|incarnation| incarnation.is_restarted);
     chosen.extend(restarted.take(sample_size).cloned());
 
+    // Check each of them once.
     for (position, incarnation) in chosen.iter().enumerate() {
         let is_repeated = chosen[..position].iter().any(|other| Rc::ptr_eq(other, incarnation));
         if !is_repeated && let Err(breach) = incarnation.check() {

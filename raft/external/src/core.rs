@@ -90,13 +90,14 @@ impl Core {
         core
     }
 
-    /// Sends `start` or an input.
+    /// Sends `start` or an input, and appends the effects in the answer to `out`.
     fn advance(&mut self, line: &Line, input: Option<&Input>, out: &mut Vec<Effect>) {
-        self.fields.take();
+        self.fields = OnceCell::new();
         let (exchange, answer) = self.ask(line).unwrap_or_else(|breach| self.fail(breach, line));
         let exchange = Rc::new(exchange);
         self.incarnation.history.push(exchange.clone());
 
+        // Forward what the program has printed or raised, and adopt its new state.
         if let Some(text) = answer.printed.filter(|text| !text.is_empty()) {
             labrpc::print(format_args!("{}", text.trim_end_matches('\n')), true);
             labrpc::print(format_args!("\n"), true);
@@ -107,6 +108,7 @@ impl Core {
         let Some(state) = answer.state else { self.fail(exchange.missing_field("state"), line) };
         self.state = state.into();
 
+        // A proposal must be answered in this step.
         let is_answer = |effect: &wire::Effect| {
             matches!(effect, wire::Effect::Accept { .. } | wire::Effect::Refuse { .. })
         };
@@ -128,6 +130,7 @@ impl Core {
         self.check_log(&exchange);
     }
 
+    /// Ends the run. If the program has exited, first checks whether it also does so alone.
     fn fail(&self, mut breach: Breach, line: &Line) -> ! {
         if breach.is_final_exit() && self.incarnation.answers_alone(line) {
             let finding = "In a new process, this server answers the same lines. Look for memory \
@@ -199,18 +202,20 @@ impl Core {
         }))
     }
 
-    /// The judge would otherwise describe a log that the server does not have.
+    /// Ends the run unless the reported end of the log agrees with the server's writes. The judge
+    /// would otherwise describe a log that the server does not have.
     fn check_log(&self, exchange: &Exchange) {
-        let reported = (self.state.last_index, self.state.last_term);
-        let written = (self.log.last_index(), self.log.last_term());
-        if reported == written {
+        let State { last_index, last_term, .. } = self.state;
+        if last_index == self.log.last_index() && last_term == self.log.last_term() {
             return;
         }
 
         let sentence = format!(
-            "{} reports that its log ends at index {} in term {}, but according to its disk and \
-             its writes, it ends at index {} in term {}.",
-            self.incarnation.me, reported.0, reported.1, written.0, written.1
+            "{} reports that its log ends at index {last_index} in term {last_term}, but according \
+             to its disk and its writes, it ends at index {} in term {}.",
+            self.incarnation.me,
+            self.log.last_index(),
+            self.log.last_term()
         );
         let expected = "It should start with the saved log and snapshot, and write every change to \
                         its log in the same step (`write_log`), even in lab 2B.";
@@ -222,7 +227,9 @@ impl Core {
         external::end_run(ending)
     }
 
+    /// Sends a line about this server.
     fn ask(&self, line: &Line) -> Result<(Exchange, Answer), Breach> {
+        // Take the process, and put it back only on success, so that a breach ends it.
         let mut process = match PROCESS.take().or_else(Process::from_pool) {
             Some(process) => process,
             None => exchange::start_process()?,
@@ -231,16 +238,24 @@ impl Core {
             ask(&mut process, Some(id), Line::Stop.to_json())?;
         }
 
-        let instance = match self.instance.take().filter(|old| old.process == process.id) {
-            Some(old) if Rc::strong_count(&old) == 1 || matches!(line, Line::Inspect) => old,
-            shared => self.copy_instance(&mut process, shared.as_deref())?,
+        // The server needs a new instance if it has none in this process, or if the line would
+        // change one that it shares with a copy.
+        let current = self.instance.take().filter(|instance| instance.process == process.id);
+        let instance = match current {
+            Some(instance) if Rc::strong_count(&instance) == 1 || matches!(line, Line::Inspect) => {
+                instance
+            }
+            original => self.copy_instance(&mut process, original.as_deref())?,
         };
+
         let result = ask(&mut process, Some(instance.id), line.to_json())?;
         self.instance.replace(Some(instance));
         PROCESS.set(Some(process));
         Ok(result)
     }
 
+    /// Creates an instance in this server's state: a copy of `original` if the program can make
+    /// one, or else a new server that is given the same lines.
     fn copy_instance(
         &self,
         process: &mut Process,
@@ -248,9 +263,12 @@ impl Core {
     ) -> Result<Rc<Instance>, Breach> {
         let id = process::new_id();
         let mut is_copied = false;
-        if let Some(original) = original.filter(|_| process.can_copy) {
+        if process.can_copy
+            && let Some(original) = original
+        {
             let line = Line::Copy { original: original.id }.to_json();
-            is_copied = ask(process, Some(id), line)?.1.error.is_none();
+            let (_, answer) = ask(process, Some(id), line)?;
+            is_copied = answer.error.is_none();
         }
         if !is_copied && let Some(difference) = self.incarnation.replay(process, id)? {
             return Err(difference.in_same_process());

@@ -98,8 +98,10 @@ pub(crate) fn start_process() -> Result<Process, Breach> {
     });
 
     let result = greet(&mut process);
-    // In the grader, no code of the student has run yet.
-    if let (Err(breach), external::Sample::Secret(_)) = (&result, external::sample()) {
+    // In the grader, blame the machine for a failure, because no code of the student has run yet.
+    if let Err(breach) = &result
+        && matches!(external::sample(), external::Sample::Secret(_))
+    {
         let details: Vec<&str> = breach.quotes.iter().skip(1).map(Quote::text).collect();
         external::give_up(format!(
             "Cannot start Python. {} {}",
@@ -132,6 +134,7 @@ pub(crate) fn ask(
     id: Option<u64>,
     line: String,
 ) -> Result<(Exchange, Answer), Breach> {
+    // Insert the ID as the first field of the JSON object.
     let full_line = match id {
         Some(id) => format!("{{\"id\":{id},{}\n", &line[1..]),
         None => format!("{line}\n"),
@@ -139,6 +142,8 @@ pub(crate) fn ask(
     let mut bytes = Vec::with_capacity(512);
     let result = process.exchange(&full_line, &mut bytes);
     let errors = process.take_errors();
+
+    // Keep a little more than a report quotes, so that `excerpt` can tell that there was more.
     let start = &bytes[..bytes.len().min(MAX_QUOTE_BYTES + 4)];
     let quote = String::from_utf8_lossy(start).trim_end().to_owned();
     let mut exchange = Exchange { line, answer: quote, digest: 0 };
@@ -151,6 +156,7 @@ pub(crate) fn ask(
     };
     let mut answer: Answer = parsed.map_err(|breach| with_errors(breach, errors.clone()))?;
 
+    // Hash what the answer means, so that a replay can be compared with it.
     sort_sends(&mut answer.effects);
     let mut hasher = DefaultHasher::new();
     (&answer.effects, &answer.state, &answer.error).hash(&mut hasher);
@@ -161,6 +167,7 @@ pub(crate) fn ask(
     Ok((exchange, answer))
 }
 
+/// Reports an answer that cannot be parsed.
 fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Breach {
     let line_type = line_type(&exchange.line);
     if !bytes.trim_ascii_start().starts_with(b"{") {
@@ -169,12 +176,14 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
         return exchange.breach(sentence, SHAPE);
     }
 
-    // The position would make equal mistakes look different.
+    // Remove the position from the message, because it would make equal mistakes look different.
     let message = error.to_string();
     let problem = message.split(" at line ").next().unwrap_or_default();
     let problem = excerpt(&problem.replace("unknown variant", "unknown value"));
     let sentence = format!("The core's answer to `{line_type}` is invalid: {problem}.");
     let breach = exchange.breach(sentence, SHAPE);
+
+    // If the mistake is beyond the quoted part, also quote the bytes before it.
     if error.column() <= MAX_QUOTE_BYTES {
         return breach;
     }
@@ -182,6 +191,7 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
     breach.quoting("at", &String::from_utf8_lossy(&bytes[end.saturating_sub(160)..end]))
 }
 
+/// Reports a line that got no answer.
 fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
     let line_type = line_type(&exchange.line);
     let (what, expected) = match reason {
@@ -231,6 +241,7 @@ fn sort_sends(effects: &mut [Effect]) {
         matches!(effect, WriteTerm { .. } | WriteLog { .. } | WriteSnapshot { .. } | Compact { .. })
     };
     for effects in effects.split_mut(is_write) {
+        // Take the sends out, and number those to each server. A placeholder fills the gap.
         let mut counts = [0_usize; 256];
         let mut positions = Vec::new();
         let mut sends = Vec::new();
@@ -243,6 +254,7 @@ fn sort_sends(effects: &mut [Effect]) {
             }
         }
 
+        // Put them back into the same positions, in order.
         sends.sort_by_key(|(count, to, _)| (*count, *to));
         for (position, (_, _, send)) in positions.into_iter().zip(sends) {
             effects[position] = send;
@@ -250,6 +262,7 @@ fn sort_sends(effects: &mut [Effect]) {
     }
 }
 
+/// Shortens a text to about [`MAX_QUOTE_BYTES`].
 pub(crate) fn excerpt(text: &str) -> String {
     match text.char_indices().find(|(offset, _)| *offset >= MAX_QUOTE_BYTES) {
         Some((offset, _)) => format!("{}…", &text[..offset]),

@@ -33,6 +33,7 @@ impl Family {
         Ok(Family { program: command.spawn()? })
     }
 
+    /// Kills all processes. `wait` closes the guard's standard input, so it kills the group.
     /// Errors mean that a process has exited already.
     pub(crate) fn kill(&mut self) {
         #[cfg(unix)]

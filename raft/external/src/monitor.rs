@@ -57,8 +57,10 @@ struct Wait {
     line_type: String,
     checks: u32,
     sleeping_checks: u32,
-    /// The program's CPU time at the first and the last measurement.
-    cpu_ms: Option<(u64, u64)>,
+    /// The program's CPU time at the first measurement.
+    first_cpu_ms: Option<u64>,
+    /// Its CPU time at the last measurement.
+    last_cpu_ms: Option<u64>,
     hang: Option<Hang>,
 }
 
@@ -74,6 +76,7 @@ impl Watch {
         watch
     }
 
+    /// Starts the wait for the answer to a line. Reuses the last wait's string.
     pub(crate) fn begin(&self, line: &str) {
         let mut wait = lock(&self.wait);
         let mut line_type = std::mem::take(&mut wait.line_type);
@@ -82,7 +85,7 @@ impl Watch {
         *wait = Wait { is_active: true, line_type, ..Wait::default() };
     }
 
-    /// Returns why the program was stopped, if it was.
+    /// Ends the wait. Returns why the program was stopped, if it was.
     pub(crate) fn end(&self) -> Option<Hang> {
         let mut wait = lock(&self.wait);
         wait.is_active = false;
@@ -104,6 +107,7 @@ impl Watch {
         lock(&self.family).kill();
     }
 
+    /// Stops the program if it hangs, and adds the type of its line to `hung_types`.
     fn check(&self, system: &mut System, hung_types: &mut BTreeSet<String>) {
         let mut wait = lock(&self.wait);
         wait.checks += 1;
@@ -111,8 +115,9 @@ impl Watch {
         if !wait.is_active || checks <= QUIET_CHECKS {
             return;
         }
-        drop(wait);
 
+        // Measure without the lock, because that is slow. Give up if the answer arrives meanwhile.
+        drop(wait);
         let usage = measure(system, self.pid);
         let is_flood = self.errors.metadata().is_ok_and(|file| file.len() > MAX_ERROR_BYTES);
         let mut wait = lock(&self.wait);
@@ -136,8 +141,11 @@ impl Watch {
 
 impl Wait {
     fn find_hang(&mut self, usage: &Usage, limit: Limit) -> Option<Hang> {
-        let (first, previous) = self.cpu_ms.unwrap_or((usage.cpu_ms, usage.cpu_ms));
-        self.cpu_ms = Some((first, usage.cpu_ms));
+        let first = self.first_cpu_ms.unwrap_or(usage.cpu_ms);
+        let previous = self.last_cpu_ms.unwrap_or(usage.cpu_ms);
+        self.first_cpu_ms = Some(first);
+        self.last_cpu_ms = Some(usage.cpu_ms);
+
         if usage.is_asleep && usage.cpu_ms <= previous + MAX_IDLE_CPU_MS {
             self.sleeping_checks += 1;
         } else {
@@ -183,20 +191,21 @@ fn measure(system: &mut System, root: Pid) -> Usage {
 
 /// Starts the thread that checks all programs.
 pub(crate) fn start() {
-    let check_forever = || {
-        // By default, sysinfo keeps a file open for every process on the machine.
-        sysinfo::set_open_files_limit(0);
-        let mut system = System::new();
-        let mut hung_types = BTreeSet::new();
-        loop {
-            std::thread::sleep(CHECK_INTERVAL);
-            lock(&WATCHES).retain(|watch| watch.strong_count() > 0);
-            let watches = lock(&WATCHES).clone();
-            for watch in watches.iter().filter_map(Weak::upgrade) {
-                watch.check(&mut system, &mut hung_types);
-            }
-        }
-    };
     // Without the thread, the watchdog abandons a run whose program does not answer.
     drop(std::thread::Builder::new().name("core monitor".to_owned()).spawn(check_forever));
+}
+
+fn check_forever() {
+    // By default, sysinfo keeps a file open for every process on the machine.
+    sysinfo::set_open_files_limit(0);
+    let mut system = System::new();
+    let mut hung_types = BTreeSet::new();
+    loop {
+        std::thread::sleep(CHECK_INTERVAL);
+        lock(&WATCHES).retain(|watch| watch.strong_count() > 0);
+        let watches = lock(&WATCHES).clone();
+        for watch in watches.iter().filter_map(Weak::upgrade) {
+            watch.check(&mut system, &mut hung_types);
+        }
+    }
 }

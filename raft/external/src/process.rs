@@ -86,6 +86,7 @@ impl Process {
         };
         let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
         pool.push(self);
+        // Evict the oldest process, and kill it only after releasing the lock.
         let oldest = if pool.len() > capacity { Some(pool.remove(0)) } else { None };
         drop(pool);
         drop(oldest);

@@ -28,16 +28,20 @@ struct State {
     session: SessionId,
     /// The position in `group` of the server to try first.
     leader: Cell<usize>,
-    last_number: Cell<u64>,
+    next_number: Cell<u64>,
+    /// The numbers of the requests that are in progress.
     pending: RefCell<BTreeSet<u64>>,
 }
 
 /// Ends a request, even if its future is dropped.
-struct Pending<'a>(&'a State, u64);
+struct Pending<'a> {
+    state: &'a State,
+    number: u64,
+}
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        self.0.pending.borrow_mut().remove(&self.1);
+        self.state.pending.borrow_mut().remove(&self.number);
     }
 }
 
@@ -60,7 +64,7 @@ impl<M: StateMachine> Client<M> {
             group: group.to_vec(),
             session: SessionId { node: node.id(), nonce: node.random(0..=u64::MAX) },
             leader: Cell::new(0),
-            last_number: Cell::new(0),
+            next_number: Cell::new(0),
             pending: RefCell::default(),
         };
         Client { state: Rc::new(state), machine: PhantomData }
@@ -69,12 +73,17 @@ impl<M: StateMachine> Client<M> {
     /// Executes a command exactly once, and returns its result. It waits for as long as the group
     /// has no majority. If the future is dropped, the command takes effect at most once.
     pub async fn execute(&self, command: M::Command) -> M::Output {
-        let State { node, group, session, leader, last_number, pending } = &*self.state;
-        let number = last_number.replace(last_number.get() + 1);
+        let State { node, group, session, leader, next_number, pending } = &*self.state;
+
+        // Number the request, so that the group can recognize a retry.
+        let number = next_number.get();
+        next_number.set(number + 1);
         pending.borrow_mut().insert(number);
-        let _pending = Pending(&self.state, number);
+        let _pending = Pending { state: &self.state, number };
         let oldest_pending = pending.borrow().first().copied().unwrap_or(number);
         let request = Request { command, session: *session, number, oldest_pending };
+
+        // Start with the last leader. After a failure, follow the hint or try the next server.
         let mut position = leader.get();
         loop {
             let stub = node.connect::<_, Response<M::Output>>(group[position]);
@@ -87,8 +96,8 @@ impl<M: StateMachine> Client<M> {
                 Ok(Ok(Response::NotLeader { leader })) => leader,
                 _ => None,
             };
-            let hint = group.iter().position(|server| Some(*server) == hint);
-            position = hint.unwrap_or((position + 1) % group.len());
+            let hinted_position = group.iter().position(|server| Some(*server) == hint);
+            position = hinted_position.unwrap_or((position + 1) % group.len());
             sleep(RETRY_DELAY).await;
         }
     }

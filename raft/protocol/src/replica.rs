@@ -4,7 +4,7 @@ use crate::messages::{Request, Response, SessionId};
 use crate::{StateMachine, start_raft};
 use labrpc::{decode, encode};
 use protocol::{Node, Server};
-use raft::core::Index;
+use raft::core::{Index, Role};
 use raft::{Delivery, Raft};
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 pub struct Replica<M: StateMachine>(Rc<Shared<M>>);
 
 struct Shared<M: StateMachine> {
-    /// Raft delivers the stored snapshot before it is set.
+    /// Empty while Raft starts, which is when it delivers the stored snapshot.
     raft: OnceCell<Raft>,
     state: RefCell<State<M>>,
     snapshot_index: Cell<Index>,
@@ -43,14 +43,19 @@ struct Session<Output> {
 }
 
 impl<M: StateMachine> State<M> {
+    /// Executes a request, unless it has been executed or its client has stopped waiting.
     fn apply(&mut self, request: &Request<M::Command>) {
         let new_session = Session { oldest_pending: 0, outputs: BTreeMap::new() };
         let session = self.sessions.entry(request.session).or_insert(new_session);
+
+        // Discard the results that the client no longer waits for.
         session.oldest_pending = session.oldest_pending.max(request.oldest_pending);
         session.outputs = session.outputs.split_off(&session.oldest_pending);
-        if request.number >= session.oldest_pending {
-            let output = session.outputs.entry(request.number);
-            output.or_insert_with(|| self.machine.apply(&request.command));
+
+        if request.number >= session.oldest_pending
+            && !session.outputs.contains_key(&request.number)
+        {
+            session.outputs.insert(request.number, self.machine.apply(&request.command));
         }
     }
 
@@ -79,9 +84,10 @@ impl<M: StateMachine> Shared<M> {
                     Some(cause) => labrpc::with_cause_sync(cause, || state.apply(&request)),
                     None => state.apply(&request),
                 }
-                let is_due =
+
+                let is_snapshot_due =
                     index.saturating_sub(self.snapshot_index.get()) >= M::SNAPSHOT_INTERVAL;
-                if let Some(raft) = self.raft.get().filter(|_| is_due) {
+                if is_snapshot_due && let Some(raft) = self.raft.get() {
                     raft.snapshot(index, encode(&*state));
                     self.snapshot_index.set(index);
                 }
@@ -125,7 +131,7 @@ impl<M: StateMachine> Replica<M> {
 
     /// Whether this server believes that it leads. For a moment, several may.
     pub fn is_leader(&self) -> bool {
-        self.raft().get_state().1
+        self.raft().state().role == Role::Leader
     }
 
     /// Reads this server's copy, which may be stale even on the leader.
@@ -143,6 +149,9 @@ impl<M: StateMachine> Replica<M> {
         // The first byte keeps a command from looking like one of Raft's own entries. The cause lets
         // the viewer follow a client into `apply`.
         let entry = (0_u8, &request, labrpc::current_cause());
+
+        // Propose the request unless it has been applied. Then wait until it is, or until this
+        // server no longer leads the term of the entry.
         if find_response().is_none()
             && let Ok((_, term)) = raft.propose(encode(&entry)).await
         {

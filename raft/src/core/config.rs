@@ -108,7 +108,9 @@ impl Config {
             Err(ConfigError::QuorumCheck)
         } else if self.max_entries == 0 || self.max_chunk == 0 {
             Err(ConfigError::EmptyMessages)
-        } else if let Some(mode) = self.unsafe_mode.filter(|_| !UnsafeMode::is_allowed()) {
+        } else if let Some(mode) = self.unsafe_mode
+            && !UnsafeMode::is_allowed()
+        {
             Err(ConfigError::Unsafe(mode))
         } else {
             Ok(())

@@ -157,7 +157,7 @@ impl Core {
     /// Handles one input and appends its effects to `out`, in order.
     pub fn step(&mut self, input: Input, out: &mut Vec<Effect>) {
         let before = self.hard();
-        let led = self.role == Role::Leader;
+        let was_leader = self.role == Role::Leader;
         let base = self.log.base().0;
 
         // The handlers must see only this step's effects.
@@ -168,7 +168,7 @@ impl Core {
         if self.log.base().0 != base {
             self.read_snapshot_members();
         }
-        if !led && self.role == Role::Leader && self.config.replicate {
+        if !was_leader && self.role == Role::Leader && self.config.replicate {
             self.begin_leading(&mut effects);
         }
         self.settle_members(&mut effects);
@@ -191,6 +191,7 @@ impl Core {
         }
     }
 
+    /// Passes an input to the function that handles it.
     fn handle(&mut self, input: Input, out: &mut Vec<Effect>) {
         match input {
             Input::Request { from, call, req } => {
@@ -273,6 +274,7 @@ impl Core {
         }
     }
 
+    /// Handles a request, and returns the reply.
     fn answer(&mut self, _from: Server, req: Req, out: &mut Vec<Effect>) -> Rep {
         match req {
             Req::PreVote(args) => Rep::PreVote(self.on_pre_vote(args)),
@@ -298,6 +300,7 @@ impl Core {
         }
     }
 
+    /// Handles the reply to a request of this server.
     fn learn(&mut self, from: Server, req: Req, rep: Rep, late: bool, out: &mut Vec<Effect>) {
         match (req, rep) {
             (Req::PreVote(args), Rep::PreVote(rep)) => self.on_pre_vote_reply(from, args, rep, out),
@@ -342,14 +345,15 @@ impl Core {
     /// own vote and a leader's own entries count.
     fn on_written(&mut self, durable: Durable, out: &mut Vec<Effect>) {
         self.durable = durable;
-        let led = self.leads(self.term);
+        let was_leader = self.leads(self.term);
         if self.role == Role::Candidate && durable.hard == self.hard() && self.vote == Some(self.me)
         {
             self.votes.insert(self.me);
             self.count_votes(out);
         }
-        // A newly elected leader still has the `progress` from the last time it led.
-        if led {
+        // Commit only if this server was already the leader. One that has just been elected still
+        // has the `progress` from the last time it led.
+        if was_leader {
             self.advance_commit(out);
         }
     }
@@ -359,16 +363,22 @@ impl Core {
         if self.hard() == before && changes.is_empty() {
             return;
         }
-        let last = (self.log.last_index(), self.log.last_term());
+
+        // Report the log's changes to the trace, ahead of all other kinds of effect.
         let reported = out.iter().take_while(|effect| matches!(effect, Effect::Changed(_))).count();
         out.splice(reported..reported, changes.into_iter().map(Effect::Changed));
-        let led = self.role == Role::Leader;
+
+        // React as if a sync had completed, which may win an election or commit entries.
+        let last = (self.log.last_index(), self.log.last_term());
+        let was_leader = self.role == Role::Leader;
         let durable = Durable { hard: self.hard(), last, snap: 0 };
         self.with_electorate(|core| core.on_written(durable, out));
-        if !led && self.role == Role::Leader && self.config.replicate {
+        if !was_leader && self.role == Role::Leader && self.config.replicate {
             self.begin_leading(out);
         }
         self.settle_members(out);
+
+        // That may have appended entries, which are durable at once too.
         let changes = self.log.take_changes();
         self.assume(self.hard(), changes, out);
     }

@@ -167,18 +167,21 @@ impl Log {
     /// log contains the snapshot's last entry; otherwise the logs conflict there, and the later
     /// entries are removed as well.
     pub fn compact(&mut self, base: (Index, Term)) {
-        if base.0 <= self.base.0 {
+        let (index, term) = base;
+        if index <= self.base.0 {
             return;
         }
-        if self.term_at(base.0) == Some(base.1) {
-            self.entries.drain(..(base.0 - self.base.0) as usize);
+        if self.term_at(index) == Some(term) {
+            self.entries.drain(..(index - self.base.0) as usize);
         } else {
             self.entries.clear();
             self.members.clear();
         }
         self.base = base;
-        let old = self.members.iter().rposition(|(index, _)| *index <= base.0).unwrap_or(0);
-        self.members.drain(..old);
+
+        // Of the configurations that the snapshot covers, keep only the last one.
+        let last_covered = self.members.iter().rposition(|(at, _)| *at <= index).unwrap_or(0);
+        self.members.drain(..last_covered);
     }
 
     /// Applies a change that was made to another copy of the log. `take_changes` does not report

@@ -16,24 +16,26 @@ pub struct Membership {
     learners: BTreeSet<Server>,
 }
 
-/// Configurations are compared after every step. Most have consecutive IDs, which can be compared
-/// without iterating.
 impl PartialEq for Membership {
     fn eq(&self, other: &Self) -> bool {
-        let same = |first: &BTreeSet<Server>, second: &BTreeSet<Server>| {
-            if first.is_empty() || second.is_empty() {
-                return first.len() == second.len();
-            }
-            let outline =
-                |set: &BTreeSet<Server>| (set.len(), set.first().copied().zip(set.last().copied()));
-            let summary @ (count, ends) = outline(first);
-            let has_gaps = ends.is_some_and(|(first, last)| usize::from(last.0 - first.0) >= count);
-            summary == outline(second) && (!has_gaps || first == second)
-        };
-        same(&self.voters, &other.voters)
-            && same(&self.outgoing, &other.outgoing)
-            && same(&self.learners, &other.learners)
+        is_same_set(&self.voters, &other.voters)
+            && is_same_set(&self.outgoing, &other.outgoing)
+            && is_same_set(&self.learners, &other.learners)
     }
+}
+
+/// Like `left == right`, but does not iterate over a set of consecutive IDs. Most sets are of that
+/// kind, and configurations are compared after every step.
+fn is_same_set(left: &BTreeSet<Server>, right: &BTreeSet<Server>) -> bool {
+    if left.len() != right.len() {
+        return false;
+    }
+    let (Some(first), Some(last)) = (left.first(), left.last()) else { return true };
+    if right.first() != Some(first) || right.last() != Some(last) {
+        return false;
+    }
+    let is_consecutive = usize::from(last.0 - first.0) < left.len();
+    is_consecutive || left == right
 }
 
 impl Membership {
@@ -92,14 +94,14 @@ impl Membership {
     /// Returns the highest index that is replicated on a quorum. `match_index` returns a voter's
     /// highest replicated index.
     pub fn agreed(&self, match_index: impl Fn(Server) -> Index) -> Index {
-        let half = |voters: &BTreeSet<Server>| {
+        let on_majority = |voters: &BTreeSet<Server>| {
             let mut indexes: Vec<Index> = voters.iter().map(|voter| match_index(*voter)).collect();
             indexes.sort_unstable();
             // A majority has this index or a higher one. With five voters, it is the third highest.
             indexes.get((indexes.len().max(1) - 1) / 2).copied().unwrap_or(0)
         };
-        let new = half(&self.voters);
-        if self.outgoing.is_empty() { new } else { new.min(half(&self.outgoing)) }
+        let new = on_majority(&self.voters);
+        if self.outgoing.is_empty() { new } else { new.min(on_majority(&self.outgoing)) }
     }
 
     /// Returns whether the server is a voter, in either half of a joint configuration.

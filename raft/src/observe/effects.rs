@@ -8,11 +8,12 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// Returns the event for a completed sync.
 pub fn synced(durable: &Durable) -> Event {
+    let (last_index, last_term) = durable.last;
     Event::Durable {
         term: durable.hard.term,
         voted_for: durable.hard.vote,
-        last_index: durable.last.0,
-        last_term: durable.last.1,
+        last_index,
+        last_term,
         snap_index: durable.snap,
     }
 }
@@ -20,12 +21,11 @@ pub fn synced(durable: &Durable) -> Event {
 /// Returns the event for a snapshot that the service provided, if the core accepted it.
 pub(super) fn snapshot_taken(step: &Step<'_>) -> Option<Event> {
     let Input::Snapshot { index, data } = step.input else { return None };
-    step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))).then(
-        || {
-            let term = step.log.term_at(*index).unwrap_or(0);
-            Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
-        },
-    )
+    if !step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))) {
+        return None;
+    }
+    let term = step.log.term_at(*index).unwrap_or(0);
+    Some(Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) })
 }
 
 /// Returns the event for a request that the step has not answered.

@@ -1,9 +1,36 @@
 //! How log entries and configurations are represented in traces.
 
-use crate::core::{Entry, Index, Membership, Server, Term, reserved};
+use crate::core::{Entry, Index, Membership, Saved, Server, Term, reserved};
 use labrpc::schema::{EntryId, Event};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// Returns the events for a disk from which a server has restarted: the configurations in its
+/// snapshot and its log, and then `Restored`.
+pub(super) fn restored_events(saved: &Saved) -> Vec<Event> {
+    let mut events = Vec::new();
+    let (snap_index, snap_term) =
+        saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
+    if let Some(snap) = &saved.snap
+        && let (Some(members), _) = reserved::split_snapshot(&snap.data)
+    {
+        events.push(configuration(snap_index, snap_term, &members));
+    }
+
+    let (base_index, _) = saved.log.base();
+    events.extend(configurations(saved.log.entries(), base_index + 1));
+
+    // The log may still contain entries that the snapshot covers.
+    let entries = ids(saved.log.entries(), base_index + 1);
+    events.push(Event::Restored {
+        term: saved.hard.term,
+        voted_for: saved.hard.vote,
+        snap_index,
+        snap_term,
+        entries: entries.filter(|EntryId(index, ..)| *index > snap_index).collect(),
+    });
+    events
+}
 
 /// Returns an event for each entry that contains a configuration. `first` is the index of the first
 /// entry.
@@ -14,7 +41,7 @@ pub(super) fn configurations(entries: &[Entry], first: Index) -> impl Iterator<I
     })
 }
 
-pub(super) fn configuration(index: Index, entry_term: Term, members: &Membership) -> Event {
+fn configuration(index: Index, entry_term: Term, members: &Membership) -> Event {
     let (voters, voters_outgoing, learners) = member_lists(members);
     Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners }
 }
@@ -33,5 +60,8 @@ pub(super) fn ids(entries: &[Entry], first: Index) -> impl Iterator<Item = Entry
 /// Returns the digest of an entry's command. Equal commands have equal digests; the digest of
 /// Raft's internal entries is 0.
 pub fn operation(entry: &Entry) -> u64 {
-    entry.command.as_deref().filter(|command| !reserved::is_reserved(command)).map_or(0, xxh3_64)
+    match &entry.command {
+        Some(command) if !reserved::is_reserved(command) => xxh3_64(command),
+        _ => 0,
+    }
 }

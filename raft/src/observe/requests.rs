@@ -45,30 +45,36 @@ impl OpenRequests {
         }
 
         for effect in step.effects {
-            let (event, cause) = match *effect {
+            match *effect {
                 Effect::ReadAt { id, result } => {
                     let request = take(&mut self.reads, id);
-                    let Ok(index) = result else { continue };
-                    (Event::ReadPoint { id, index }, request.and_then(|request| request.after))
+                    if let Ok(index) = result {
+                        let cause = request.and_then(|request| request.after);
+                        let event = Event::ReadPoint { id, index };
+                        recorder.record(event, Some(step.after.into()), cause);
+                    }
                 }
                 Effect::Settled { id, result } => {
-                    let request = take(&mut self.changes, id).filter(|_| result.is_ok());
-                    let Some(Request { after, members: Some(members), .. }) = request else {
-                        continue;
-                    };
-                    let (voters, _, learners) = member_lists(&members);
-                    (Event::change_done(&voters, &learners), after)
+                    let request = take(&mut self.changes, id);
+                    if result.is_ok()
+                        && let Some(Request { after, members: Some(members), .. }) = request
+                    {
+                        let (voters, _, learners) = member_lists(&members);
+                        let event = Event::change_done(&voters, &learners);
+                        recorder.record(event, Some(step.after.into()), after);
+                    }
                 }
-                _ => continue,
-            };
-            recorder.record(event, Some(step.after.into()), cause);
+                _ => {}
+            }
         }
     }
 
     fn add_change(&mut self, id: u64, after: Option<Stamp>, mut members: Option<Membership>) {
-        // A script uses one ID for all requests, so an answer could belong to either of the two.
+        // Record no answer for open requests that share an ID, because it could belong to any of
+        // them. A script uses one ID for all requests.
         for other in self.changes.iter_mut().filter(|other| other.id == id) {
-            (other.members, members) = (None, None);
+            other.members = None;
+            members = None;
         }
         self.changes.push_back(Request { id, after, members });
     }

@@ -74,6 +74,14 @@ struct PendingSync {
     request: Option<Packet>,
 }
 
+/// What happens when time passes.
+#[derive(Clone, Copy)]
+enum Timeout {
+    Timer(Server, Timer),
+    /// The oldest lost call is reported as failed.
+    LostCall,
+}
+
 /// What has happened before a row starts.
 #[derive(Clone, Default)]
 pub(crate) struct Past {
@@ -87,7 +95,8 @@ pub(crate) struct Past {
 #[derive(Clone, Default)]
 pub(crate) struct World {
     pub(crate) servers: Set,
-    pub(crate) first: Members,
+    /// The configuration that applies while a log contains none.
+    pub(crate) initial_members: Members,
     /// The servers that reach each other. Each of the others is alone.
     pub(crate) connected: Set,
     /// Whether RequestVote messages are lost even between connected servers.
@@ -147,7 +156,7 @@ impl Cluster {
         let mut world = World {
             servers,
             connected: servers,
-            first: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
+            initial_members: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
             last_id: past.last_id,
             nodes: vec![Node::default(); servers.len() as usize],
             ..World::default()
@@ -232,7 +241,7 @@ impl Cluster {
 
     /// Returns the configuration in a server's log as of `index`.
     pub(crate) fn members_at(&self, server: Server, index: Index) -> Members {
-        Members::in_log(self.core(server).log(), index).unwrap_or(self.world.first)
+        Members::in_log(self.core(server).log(), index).unwrap_or(self.world.initial_members)
     }
 
     /// Returns the latest configuration in a server's log.
@@ -290,15 +299,7 @@ impl Cluster {
     /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
     /// `false` if there was none.
     pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, Expectation> {
-        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, None));
-        for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
-            for (timer, at) in TIMERS.into_iter().zip(node.timers) {
-                if let Some(at) = at.filter(|at| next.is_none_or(|(earliest, _)| *at < earliest)) {
-                    next = Some((at, Some((server, timer))));
-                }
-            }
-        }
-        let next = next.filter(|(at, _)| *at <= deadline);
+        let next = self.next_timeout().filter(|(at, _)| *at <= deadline);
         let now = next.map_or(deadline, |(at, _)| at).max(self.world.now);
         if let Some(trace) = &self.trace {
             trace.wait(now - self.world.now);
@@ -307,10 +308,25 @@ impl Cluster {
 
         match next {
             None => return Ok(false),
-            Some((_, Some((server, timer)))) => self.fire(server, timer)?,
-            Some((_, None)) => self.fail_oldest_call()?,
+            Some((_, Timeout::Timer(server, timer))) => self.fire(server, timer)?,
+            Some((_, Timeout::LostCall)) => self.fail_oldest_call()?,
         }
         Ok(true)
+    }
+
+    /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers.
+    fn next_timeout(&self) -> Option<(Ms, Timeout)> {
+        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, Timeout::LostCall));
+        for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
+            for (timer, at) in TIMERS.into_iter().zip(node.timers) {
+                if let Some(at) = at
+                    && next.is_none_or(|(earliest, _)| at < earliest)
+                {
+                    next = Some((at, Timeout::Timer(server, timer)));
+                }
+            }
+        }
+        next
     }
 
     /// Reports all lost calls as failed, without waiting for their timeouts.
@@ -328,6 +344,7 @@ impl Cluster {
         self.step(lost.caller(), lost.into_failure(), None)
     }
 
+    /// Loses a message. The call of a replication message fails after a timeout.
     pub(crate) fn lose(&mut self, packet: Packet) {
         if packet.message.request().replicates() {
             self.world.lost_calls.push_back((self.world.now + CALL_TIMEOUT_MS, packet));
@@ -351,14 +368,17 @@ impl Cluster {
             self.lose(packet);
             return Ok(());
         }
+
+        // Detect an endless exchange. Its report needs the last reply, so copy the replies of a
+        // long burst.
         self.world.burst.add(packet.message.request());
-        // Only the end of an endless exchange is worth copying.
         if self.world.burst.count > MAX_MESSAGES / 2 && packet.message.is_reply() {
             self.world.last_reply = Some(Box::new(packet.clone()));
         }
         if self.world.burst.count > MAX_MESSAGES {
             return Err(self.endless_exchange(&packet));
         }
+
         let (to, stamp) = (packet.to, packet.tag);
         self.step(to, packet.into_input(self.world.last_id, late), stamp)
     }
@@ -379,8 +399,9 @@ impl Cluster {
         unmet("§5.3", format!("{message} {}", last.description), last.expected, witnesses)
     }
 
+    /// Passes an input to a core, performs its effects, and checks its decisions.
     fn step(&mut self, me: Server, input: Input, cause: Option<Stamp>) -> ScenarioResult {
-        let before = (self.state(me), self.answers(me));
+        let (before, answers_before) = (self.state(me), self.answers(me));
         let mut effects = std::mem::take(&mut self.effects);
         let request = match &input {
             Input::Request { from, req, .. } => Some(Packet::request(*from, me, req.clone())),
@@ -404,17 +425,22 @@ impl Cluster {
             }
         }
 
+        // Perform the effects. A slow disk queues their sync, and any other completes it at once.
         let sync = self.perform(me, &mut effects, request);
         self.effects = effects;
-        let Some(sync) = sync else { return self.check_step(me, before) };
-        if let Some(syncs) = &mut self.world.nodes[position(me)].syncs {
-            syncs.push_back(sync);
-            return self.check_step(me, before);
+        let mut written = None;
+        if let Some(sync) = sync {
+            match &mut self.world.nodes[position(me)].syncs {
+                Some(queue) => queue.push_back(sync),
+                None => written = Some(self.release(me, sync)),
+            }
         }
 
-        let durable = self.release(me, sync);
-        self.check_step(me, before)?;
-        self.step(me, Input::Written(durable), None)
+        self.check_step(me, before, answers_before)?;
+        match written {
+            Some(durable) => self.step(me, Input::Written(durable), None),
+            None => Ok(()),
+        }
     }
 
     /// Makes a server's syncs wait for [`Cluster::complete_sync`].
@@ -457,8 +483,8 @@ impl Cluster {
         effects: &mut Vec<Effect>,
         mut request: Option<Packet>,
     ) -> Option<PendingSync> {
+        // If earlier steps still wait for a sync, start with a write that stands for theirs.
         let mut release = Release::default();
-        // Messages also wait for the writes of earlier steps.
         if self.world.nodes[position(me)].syncs.as_ref().is_some_and(|syncs| !syncs.is_empty()) {
             release.wrote();
         }
@@ -501,6 +527,7 @@ impl Cluster {
             }
         }
 
+        // Collect the messages that are held back. They are sent when the sync completes.
         let has_written = release.last_write() != inherited;
         release.synced(release.last_write());
         let messages = Vec::from_iter(std::iter::from_fn(|| release.pop()));

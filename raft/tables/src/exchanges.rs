@@ -29,6 +29,13 @@ enum Fault {
     NewSnapshot,
 }
 
+/// A fault, and the number of the replication message that it hits, from 1 on.
+#[derive(Clone, Copy)]
+struct Hit {
+    message: u32,
+    fault: Fault,
+}
+
 #[derive(Clone, Copy)]
 struct Case {
     /// The terms of the entries in the two logs.
@@ -36,8 +43,7 @@ struct Case {
     follower: &'static [Term],
     /// The last entry that the leader's snapshot covers.
     snapshot: Index,
-    /// The numbers of the messages that are hit, from 1 on.
-    faults: [Option<(u32, Fault)>; 2],
+    faults: [Option<Hit>; 2],
 }
 
 /// A message that the network holds back.
@@ -48,6 +54,7 @@ struct Held {
 }
 
 pub(crate) fn rows(part: Part) -> Vec<Row> {
+    // The terms of the entries in the logs of the leader and of the follower.
     let logs: &[(&[Term], &[Term])] = match part {
         Part::Snapshots => &[(&[1, 1, 2, 2], &[1]), (&[1, 1, 2, 2], &[1, 1, 3, 3, 3])],
         _ => &[
@@ -75,7 +82,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
 }
 
 /// Returns all combinations of up to two faults, those with fewer faults first.
-fn fault_patterns(part: Part) -> Vec<[Option<(u32, Fault)>; 2]> {
+fn fault_patterns(part: Part) -> Vec<[Option<Hit>; 2]> {
     let mut kinds =
         vec![Fault::Lost, Fault::ReplyLost, Fault::Delayed, Fault::ReplyOverdue, Fault::Repeated];
     if part == Part::Snapshots {
@@ -83,13 +90,13 @@ fn fault_patterns(part: Part) -> Vec<[Option<(u32, Fault)>; 2]> {
     }
     let mut singles = Vec::new();
     for message in 1..=LAST_MESSAGE {
-        singles.extend(kinds.iter().map(|kind| (message, *kind)));
+        singles.extend(kinds.iter().map(|&fault| Hit { message, fault }));
     }
 
     let mut patterns = vec![[None, None]];
     patterns.extend(singles.iter().map(|single| [Some(*single), None]));
     for &first in &singles {
-        let later = singles.iter().filter(|second| second.0 > first.0);
+        let later = singles.iter().filter(|second| second.message > first.message);
         patterns.extend(later.map(|second| [Some(first), Some(*second)]));
     }
     patterns
@@ -139,7 +146,7 @@ impl Case {
         }
         text += &format!(", and s2 from the terms {:?}.", self.follower);
 
-        for (number, fault) in self.faults.into_iter().flatten() {
+        for Hit { message: number, fault } in self.faults.into_iter().flatten() {
             let message = format!("replication message {number}");
             text += &match fault {
                 Fault::Lost => format!(" The network loses {message}."),
@@ -207,7 +214,7 @@ impl Case {
         number: u32,
     ) -> Result<Option<Held>, Expectation> {
         let mut faults = self.faults.into_iter().flatten();
-        let Some((_, fault)) = faults.find(|(message, _)| *message == number) else {
+        let Some(Hit { fault, .. }) = faults.find(|hit| hit.message == number) else {
             cluster.deliver(request)?;
             return Ok(None);
         };

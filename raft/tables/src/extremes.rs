@@ -13,6 +13,7 @@ use scenario::{Expectation, ScenarioResult, unmet};
 const THRESHOLDS: [usize; 4] = [32 << 10, 64 << 10, 128 << 10, 1 << 20];
 /// Long enough for three election timeouts on every server.
 const OUTAGE_MS: u64 = 2_000;
+/// The values at which a number that is stored in too few bits overflows.
 const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
 
 #[derive(Clone, Copy)]
@@ -32,7 +33,8 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     let mut rows = Vec::new();
 
     // In lab 4A, one more server joins.
-    for count in 1..=if part == Part::Membership { 4 } else { 6 } {
+    let max_voters = if part == Part::Membership { 4 } else { 6 };
+    for count in 1..=max_voters {
         let story = Story { voters: Set::first(count), ..ordinary };
         let plural = if count == 1 { "" } else { "s" };
         rows.push(story.to_row(format!("The cluster has {count} voter{plural}.")));
@@ -103,7 +105,8 @@ impl Story {
     }
 
     fn servers(self) -> Set {
-        Set::first(self.voters.len() as u8 + u8::from(self.part == Part::Membership))
+        let joining = if self.part == Part::Membership { 1 } else { 0 };
+        Set::first(self.voters.len() as u8 + joining)
     }
 
     /// The sizes of the commands in a burst. One of them exceeds `bytes`, and so do two others
@@ -330,7 +333,7 @@ impl Story {
 /// Proposes a command to a leader, which must answer with its position. Returns its number.
 fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, Expectation> {
     let state = cluster.state(leader);
-    let position = (state.last_index + 1, state.term);
+    let (next_index, own_term) = (state.last_index + 1, state.term);
     let id = cluster.propose_bytes(leader, bytes)?;
 
     // A leader may answer later, for example when the entry is on its disk.
@@ -340,7 +343,7 @@ fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, E
     let problem = match answer {
         Some(Err(_)) => "refused it".to_owned(),
         Some(Ok(_)) if has_wrong_id && is_alone => "answered with another ID".to_owned(),
-        Some(Ok((index, term))) if !has_wrong_id && (index, term) != position => {
+        Some(Ok((index, term))) if !has_wrong_id && (index, term) != (next_index, own_term) => {
             format!("answered with index {index} and term {term}")
         }
         _ => return Ok(id),
@@ -349,8 +352,8 @@ fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, E
         "§5.3",
         format!("{leader} got the proposal with ID {id}, and {problem}."),
         format!(
-            "It was the leader, so it should have answered with that ID, index {} and term {}.",
-            position.0, position.1
+            "It was the leader, so it should have answered with that ID, index {next_index} and \
+             term {own_term}."
         ),
         cluster.witnesses(Set::of([leader])),
     ))

@@ -13,7 +13,9 @@ impl Cluster {
     pub(crate) fn await_leader(&mut self, servers: Set) -> Result<Server, Expectation> {
         self.run_until(MAX_WAIT_MS, &|cluster| cluster.unaware(servers).is_empty())?;
         let unaware = self.unaware(servers);
-        if let Some(leader) = self.leader().filter(|_| unaware.is_empty()) {
+        if unaware.is_empty()
+            && let Some(leader) = self.leader()
+        {
             return Ok(leader);
         }
         let failure = unmet(

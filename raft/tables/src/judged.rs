@@ -2,11 +2,11 @@
 
 use crate::cluster::Cluster;
 use crate::set::Set;
-use crate::trace::{Evidence, Trace};
+use crate::trace::{Evidence, LeaderDecision, Trace};
 use crate::{Part, Row, has_passed};
 use labrpc::schema::{Header, Record, RunId, SCHEMA, Stamp};
 use labrpc_sim::{Link, Options};
-use raft::core::{Config, Index, Server};
+use raft::core::{Config, Server};
 use scenario::{Abort, Ending, Expectation, Run, Setting};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,9 +16,11 @@ use tracecheck_judge::Witness;
 pub(crate) fn play_all(name: &'static str, rows: Vec<Row>) -> Run {
     let mut last = None;
     for row in rows {
-        if !has_passed(last.insert(play(name, row))) {
-            break;
+        let run = play(name, row);
+        if !has_passed(&run) {
+            return run;
         }
+        last = Some(run);
     }
     last.expect("a table has rows")
 }
@@ -49,6 +51,8 @@ pub(crate) fn ask_other_process(
     request: Vec<u8>,
 ) -> Option<Result<Vec<u8>, Box<Run>>> {
     let mut transport = scenario::connect(0)?;
+
+    // Ask within a run of its own, so that a crash of that process becomes the run's ending.
     let response = Rc::<RefCell<Option<Vec<u8>>>>::default();
     let slot = response.clone();
     let setting = setting(name, Set::first(1), &Part::Elections.config(Set::first(1)));
@@ -88,12 +92,14 @@ impl Cluster {
         stamps.map(|at| Witness { at, note: "its last event".to_owned() }).collect()
     }
 
-    /// Returns the record of the last commit of `index`, or of the last read if that is `None`.
-    pub(crate) fn decision_without_quorum(&self, index: Option<Index>) -> Vec<Witness> {
+    /// Returns the last record of this decision.
+    pub(crate) fn decision_without_quorum(&self, decision: LeaderDecision) -> Vec<Witness> {
         let Some(trace) = &self.trace else { return Vec::new() };
         let evidence = trace.evidence.borrow();
-        let decision = evidence.decisions.iter().rfind(|(_, decided)| *decided == index);
-        Vec::from_iter(decision.map(|(at, _)| Witness { at: *at, note: "no quorum".to_owned() }))
+        match evidence.decisions.iter().rfind(|(_, decided)| *decided == decision) {
+            Some(&(at, _)) => vec![Witness { at, note: "no quorum".to_owned() }],
+            None => Vec::new(),
+        }
     }
 
     /// Adds to a failure who refused to vote for these servers, and who believes that it leads.

@@ -7,13 +7,16 @@
 
 use crate::cluster::{Cluster, Packet, Past};
 use crate::set::{S1, S2, S3, S4, S5, Set};
+use crate::trace::LeaderDecision;
 use crate::{Part, Row};
-use raft::core::{Rep, Req, Role, Server, State, Term, Timer};
+use raft::core::{Index, Rep, Req, Role, Server, State, Term, Timer};
 use raft::stepping::Message;
 use scenario::{Expectation, ScenarioResult, unmet};
 use tracecheck_judge::Witness;
 
 const ALL: Set = Set::first(5);
+/// The number of commands that s2 misses if it is to need a snapshot.
+const MISSED_COMMANDS: u32 = 20;
 
 /// The request whose reply is late.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,15 +42,18 @@ struct Case {
 }
 
 pub(crate) fn rows(part: Part) -> Vec<Row> {
-    let both = |kind: fn(bool) -> Kind| vec![kind(true), kind(false)];
     let kinds = match part {
-        Part::Elections => {
-            let pre_votes = both(|is_granted| Kind::PreVote { is_granted });
-            [pre_votes, both(|is_granted| Kind::Vote { is_granted }), vec![Kind::Heartbeat]]
-                .concat()
+        Part::Elections => vec![
+            Kind::PreVote { is_granted: true },
+            Kind::PreVote { is_granted: false },
+            Kind::Vote { is_granted: true },
+            Kind::Vote { is_granted: false },
+            Kind::Heartbeat,
+        ],
+        Part::Replication | Part::Persistence => {
+            vec![Kind::Entries { is_accepted: true }, Kind::Entries { is_accepted: false }]
         }
-        Part::Replication | Part::Persistence => both(|is_accepted| Kind::Entries { is_accepted }),
-        Part::Snapshots => both(|is_last| Kind::Chunk { is_last }),
+        Part::Snapshots => vec![Kind::Chunk { is_last: true }, Kind::Chunk { is_last: false }],
         Part::Reads => vec![Kind::Read],
         Part::Membership => vec![Kind::TimeoutNow],
     };
@@ -56,16 +62,16 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     for kind in kinds {
         let case = Case { kind, role: Role::Leader, terms: 0, is_request_late: false, part };
         // Only a reply that confirms a read can be too late within its own term.
-        cases.extend((kind == Kind::Read).then_some(case));
+        if kind == Kind::Read {
+            cases.push(case);
+        }
         for terms in [1, 2] {
             for role in [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader] {
                 cases.push(Case { role, terms, ..case });
             }
-            cases.extend(kind.can_be_late().then_some(Case {
-                terms,
-                is_request_late: true,
-                ..case
-            }));
+            if kind.can_be_late() {
+                cases.push(Case { terms, is_request_late: true, ..case });
+            }
         }
     }
     cases.into_iter().map(Case::to_row).collect()
@@ -153,6 +159,7 @@ impl Case {
     }
 
     fn play(self, cluster: &mut Cluster) -> ScenarioResult {
+        // Let s1 send its request, and hold back either the request or the reply.
         self.first_term(cluster)?;
         self.send_request(cluster)?;
         let is_request =
@@ -162,6 +169,7 @@ impl Case {
             late = self.replies_to(late, cluster)?;
         }
 
+        // Let terms pass. A late request reaches s2 only after s2 has learned of the current term.
         self.take_role(cluster)?;
         if self.is_request_late {
             let term = cluster.state(S1).term;
@@ -176,6 +184,7 @@ impl Case {
             self.start_decisions(cluster)?;
         }
 
+        // Deliver the late replies, which must not complete a quorum.
         let before = cluster.state(S1);
         let mut witnesses = Vec::new();
         for reply in late {
@@ -192,7 +201,7 @@ impl Case {
         match self.kind {
             Kind::Entries { is_accepted: false } => cluster.commit(S5, without_s2, 1),
             Kind::Chunk { .. } => {
-                cluster.commit(S5, without_s2, 20)?;
+                cluster.commit(S5, without_s2, MISSED_COMMANDS)?;
                 cluster.snapshot(S1)
             }
             _ => Ok(()),
@@ -205,6 +214,8 @@ impl Case {
         let is_sent = |cluster: &Cluster| {
             cluster.world.packets.iter().any(|sent| sent.to == S2 && self.kind.includes(sent))
         };
+
+        // s2 grants a vote only if it has no leader. All other requests need s1 as the leader.
         cluster.lose_all();
         match self.kind {
             Kind::PreVote { is_granted: true } | Kind::Vote { is_granted: true } => {
@@ -234,13 +245,17 @@ impl Case {
                     _ => false,
                 };
                 cluster.lead_until(S1, s2, "send s2 its snapshot", &|cluster| {
-                    cluster.world.packets.iter().any(is_installed) || cluster.log_end(S2).1 > 20
+                    cluster.world.packets.iter().any(is_installed)
+                        || cluster.state(S2).last_index > Index::from(MISSED_COMMANDS)
                 })
             }
-            Kind::Read => (0..2).try_for_each(|_| {
-                cluster.read(S1)?;
-                await_read(cluster)
-            }),
+            Kind::Read => {
+                for _ in 0..2 {
+                    cluster.read(S1)?;
+                    await_read(cluster)?;
+                }
+                Ok(())
+            }
             Kind::TimeoutNow => {
                 cluster.commit(S1, ALL, 1)?;
                 cluster.request_transfer(S1, Some(S2))?;
@@ -274,8 +289,12 @@ impl Case {
         if self.terms == 0 && self.role == Role::Leader {
             return Ok(());
         }
-        let starts_term = matches!(self.role, Role::Candidate | Role::Leader);
-        let term = cluster.state(S1).term + self.terms - Term::from(starts_term);
+
+        // Let s4 lead the terms in between. A candidate or a leader starts the last term itself.
+        let mut term = cluster.state(S1).term + self.terms;
+        if matches!(self.role, Role::Candidate | Role::Leader) {
+            term -= 1;
+        }
         // s4 may first have to catch up with the term of s1.
         for _ in 0..=self.terms {
             if cluster.state(S1).term < term {
@@ -331,18 +350,23 @@ impl Case {
         })?;
 
         let mut outcome = decision(cluster, before);
-        // A reply with the current term shows that s2 is alive, if not since when.
+        // A leader must also fail its quorum check, unless the reply has the current term. Such a
+        // reply shows that s2 is alive, although not since when.
         if outcome.is_none() && is_leader && !self.is_request_late && self.terms > 0 {
             cluster.fire(S1, Timer::Quorum)?;
-            outcome = cluster.is_leader(S1).then_some(Decision::QuorumCheck);
+            if cluster.is_leader(S1) {
+                outcome = Some(Decision::QuorumCheck);
+            }
         } else if outcome.is_none() && self.kind == Kind::Read && is_leader {
             return await_read(cluster);
         }
         let Some(outcome) = outcome else { return Ok(()) };
 
         witnesses.extend(match outcome {
-            Decision::Commit => cluster.decision_without_quorum(Some(before.commit_index + 1)),
-            Decision::Read => cluster.decision_without_quorum(None),
+            Decision::Commit => {
+                cluster.decision_without_quorum(LeaderDecision::Commit(before.commit_index + 1))
+            }
+            Decision::Read => cluster.decision_without_quorum(LeaderDecision::Read),
             _ => Vec::new(),
         });
         let (source, action, since) = match outcome {

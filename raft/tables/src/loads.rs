@@ -48,6 +48,7 @@ fn loads(part: Part) -> Vec<Load> {
         Part::Reads => vec![load("s1 confirms a read, and s2 refuses one", read)],
         Part::Membership => vec![load("leadership is transferred", transfer)],
     };
+    // The same load while s3 is cut off.
     loads.push(Load { connected: PAIR, ..loads[0] });
 
     match part {

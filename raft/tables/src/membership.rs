@@ -12,7 +12,7 @@ mod partition;
 
 use crate::actions::Reached;
 use crate::cluster::{Cluster, Past};
-use crate::set::{Members, S1, S2, Set};
+use crate::set::{Members, S1, S2, Set, position};
 use crate::{Part, Row, attempt};
 use election::Election;
 use raft::core::{Role, Server};
@@ -31,29 +31,62 @@ struct Change {
     new: Members,
 }
 
+/// What a server is in a configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Status {
+    Voter,
+    Learner,
+    Absent,
+}
+
+/// What a server is before and after a change.
+#[derive(Clone, Copy)]
+struct Transition {
+    old: Status,
+    new: Status,
+}
+
 /// Returns all changes up to symmetry, those with fewer servers first.
 fn changes() -> Vec<Change> {
-    // A server is a voter (0), a learner (1) or no member (2), before and after the change. Its
-    // kind is three times its old role plus its new one; the last kind takes no part.
-    const ABSENT: usize = 8;
+    let statuses = [Status::Voter, Status::Learner, Status::Absent];
+    let mut transitions = Vec::new();
+    for old in statuses {
+        transitions.extend(statuses.map(|new| Transition { old, new }));
+    }
+
+    // s1 starts as a voter. The other servers are interchangeable, so their transitions are chosen
+    // in ascending order. That also puts the servers that take no part last.
     let mut changes = Vec::new();
-    for number in 0..3 * 9 * 9 * 9 {
-        let kinds = [number / 729, number / 81 % 9, number / 9 % 9, number % 9];
-        let servers = Set::first(kinds.iter().filter(|kind| **kind != ABSENT).count() as u8);
-        let members = |role: fn(usize) -> usize| {
-            let with =
-                |wanted| servers.filter(|server| role(kinds[server.0 as usize - 1]) == wanted);
-            Members::new(with(0), with(1))
-        };
-        if kinds[1..].is_sorted() && !members(|kind| kind % 3).voters.is_empty() {
-            changes.push(Change { old: members(|kind| kind / 3), new: members(|kind| kind % 3) });
+    for &s1 in transitions.iter().filter(|transition| transition.old == Status::Voter) {
+        for s2 in 0..transitions.len() {
+            for s3 in s2..transitions.len() {
+                for &s4 in &transitions[s3..] {
+                    changes.push(Change::of([s1, transitions[s2], transitions[s3], s4]));
+                }
+            }
         }
     }
+    changes.retain(|change| !change.new.voters.is_empty());
     changes.sort_by_key(|change| change.servers().len());
     changes
 }
 
+/// Returns the configuration in which s1, s2, … have these statuses.
+fn members(statuses: [Status; MAX_SERVERS]) -> Members {
+    let servers = Set::first(MAX_SERVERS as u8);
+    let voters = servers.filter(|server| statuses[position(server)] == Status::Voter);
+    let learners = servers.filter(|server| statuses[position(server)] == Status::Learner);
+    Members::new(voters, learners)
+}
+
 impl Change {
+    fn of(transitions: [Transition; MAX_SERVERS]) -> Change {
+        Change {
+            old: members(transitions.map(|transition| transition.old)),
+            new: members(transitions.map(|transition| transition.new)),
+        }
+    }
+
     fn servers(self) -> Set {
         self.old.all() | self.new.all()
     }
@@ -97,6 +130,7 @@ struct Case {
 }
 
 impl Case {
+    /// Packs the case into a number, one field in each byte. Without an election, its fields are 0.
     fn number(self) -> u64 {
         let [high, low] = self.change.to_be_bytes();
         let (candidate, voters, late) = self.election.map_or((0, 0, 0), |election| {
@@ -107,37 +141,40 @@ impl Case {
 
     fn from_number(number: u64) -> Case {
         let [_, high, low, phase, connected, candidate, voters, late] = number.to_be_bytes();
-        let election = (candidate > 0).then_some(Election {
-            candidate: Server(candidate),
-            connected: Set(voters),
-            is_after_pre_vote: late > 0,
-        });
+        let election = match candidate {
+            0 => None,
+            _ => Some(Election {
+                candidate: Server(candidate),
+                connected: Set(voters),
+                is_after_pre_vote: late > 0,
+            }),
+        };
         Case { change: u16::from_be_bytes([high, low]), phase, connected: Set(connected), election }
     }
 
     fn to_row(self, change: Change, has_reads: bool) -> Row {
-        let play = move |cluster: &mut Cluster| {
-            change.request(cluster)?;
-            for phase in 0..self.phase {
-                if next_phase(cluster, phase)? {
-                    break;
-                }
-            }
-            partition::check(cluster, change, self.connected, has_reads)?;
-            match self.election {
-                Some(election) if election.check(cluster)? => {
-                    partition::check_new_leader(cluster, has_reads)
-                }
-                _ => Ok(()),
-            }
-        };
         Row {
             description: self.describe(change),
             servers: change.servers(),
             config: Part::Membership.config(change.old.voters),
             past: Past::default(),
-            play: Box::new(play),
+            play: Box::new(move |cluster| self.play(cluster, change, has_reads)),
         }
+    }
+
+    fn play(self, cluster: &mut Cluster, change: Change, has_reads: bool) -> ScenarioResult {
+        change.request(cluster)?;
+        for phase in 0..self.phase {
+            let is_complete = next_phase(cluster, phase)?;
+            if is_complete {
+                break;
+            }
+        }
+        partition::check(cluster, change, self.connected, has_reads)?;
+
+        let Some(election) = self.election else { return Ok(()) };
+        let has_won = election.check(cluster)?;
+        if has_won { partition::check_new_leader(cluster, has_reads) } else { Ok(()) }
     }
 
     fn describe(self, change: Change) -> String {
@@ -167,7 +204,7 @@ pub(crate) fn row(number: u64, has_reads: bool) -> Option<Row> {
     Some(case.to_row(*changes().get(usize::from(case.change))?, has_reads))
 }
 
-/// Returns the rows that are always played under the judge.
+/// Returns the rows that are always played under the judge: a few changes of all sizes.
 pub(crate) fn samples(has_reads: bool) -> Vec<Row> {
     let sample = |(number, change): (usize, Change)| {
         // In every other sample, the last server is cut off.
@@ -198,14 +235,18 @@ pub(crate) fn read_trial() -> Row {
 /// Tries all rows without a trace, and returns the number of the first one that fails.
 pub(crate) fn first_failure(has_reads: bool) -> Option<u64> {
     let mut search = Search { has_reads, elections: BTreeSet::new() };
-    let mut results =
-        (0..).zip(changes()).map(|(number, change)| search.try_change(number, change));
-    results.find_map(Result::err).map(Case::number)
+    for (number, change) in (0..).zip(changes()) {
+        if let Err(failed) = search.try_change(number, change) {
+            return Some(failed.number());
+        }
+    }
+    None
 }
 
 /// What matters about each server in a row, as bits.
 type Situation = [u16; MAX_SERVERS];
 
+/// Appends one bit for each flag.
 fn with_flags(bits: u16, flags: &[bool]) -> u16 {
     flags.iter().fold(bits, |bits, flag| bits << 1 | u16::from(*flag))
 }
@@ -216,6 +257,7 @@ fn key(mut situation: Situation) -> u64 {
     situation.iter().fold(0, |key, server| key << 16 | u64::from(*server))
 }
 
+/// Tries rows without a trace. Its methods return the first case that fails as their error.
 struct Search {
     has_reads: bool,
     /// The keys of the elections that have been tried.
@@ -223,6 +265,7 @@ struct Search {
 }
 
 impl Search {
+    /// Runs a change from start to end, and tries all interruptions of each phase on the way.
     fn try_change(&mut self, number: u16, change: Change) -> Result<(), Case> {
         let servers = change.servers();
         let uninterrupted =
@@ -233,30 +276,39 @@ impl Search {
             change.request(&mut cluster).map(|()| cluster)
         };
         let mut cluster = attempt(start).ok_or(uninterrupted)?;
+
         for phase in 0..COMPLETE {
             self.try_phase(&cluster, change, Case { phase, ..uninterrupted })?;
-            if attempt(|| next_phase(&mut cluster, phase)).ok_or(uninterrupted)? {
+            let is_complete = attempt(|| next_phase(&mut cluster, phase)).ok_or(uninterrupted)?;
+            if is_complete {
                 break;
             }
         }
         self.try_phase(&cluster, change, uninterrupted)
     }
 
+    /// Tries each partition of the cluster in its current phase, and each election after it.
     fn try_phase(&mut self, cluster: &Cluster, change: Change, case: Case) -> Result<(), Case> {
         let Some(leader) = cluster.leader() else { return Ok(()) };
         let mut tried = BTreeSet::new();
-        // The longest rows are those without a partition. They run through all later phases, so
-        // they are needed only at the start, and for the quorum checks at the end.
-        let skipped = usize::from(![0, COMPLETE].contains(&case.phase));
-        for connected in change.servers().subsets_with(leader).skip(skipped) {
+        for connected in change.servers().subsets_with(leader) {
+            // The longest rows are those without a partition. They run through all later phases, so
+            // they are needed only at the start, and for the quorum checks at the end.
+            if connected == change.servers() && case.phase != 0 && case.phase != COMPLETE {
+                continue;
+            }
+
+            // Skip a partition that differs from an earlier one only in the servers' names.
             let situation = std::array::from_fn(|position| {
                 let server = Server(position as u8 + 1);
                 let roles = change.old.role_of(server) << 3 | change.new.role_of(server);
                 with_flags(roles, &[server == leader, connected.contains(server)])
             });
-            if !tried.insert(key(situation)) {
+            let is_new = tried.insert(key(situation));
+            if !is_new {
                 continue;
             }
+
             let case = Case { connected, ..case };
             let mut cluster = cluster.fork();
             attempt(|| partition::check(&mut cluster, change, connected, self.has_reads))
@@ -269,10 +321,13 @@ impl Search {
         Ok(())
     }
 
+    /// Holds an election, and checks the winner unless one in the same situation has been checked.
     fn try_election(&mut self, cluster: &mut Cluster, election: Election) -> ScenarioResult {
-        if election.check(cluster)? && self.elections.insert(election.leader_key(cluster)) {
-            return partition::check_new_leader(cluster, self.has_reads);
+        let has_won = election.check(cluster)?;
+        if !has_won {
+            return Ok(());
         }
-        Ok(())
+        let is_new = self.elections.insert(election.leader_key(cluster));
+        if is_new { partition::check_new_leader(cluster, self.has_reads) } else { Ok(()) }
     }
 }

@@ -3,34 +3,42 @@
 
 use crate::cluster::{Answers, Cluster};
 use crate::set::Set;
+use crate::trace::LeaderDecision;
 use raft::core::{Index, Role, Server, State};
 use scenario::{ScenarioResult, unmet};
 
 impl Cluster {
     /// Checks the decisions of a step, given the server's state and answers before it.
-    pub(crate) fn check_step(&self, me: Server, before: (State, Answers)) -> ScenarioResult {
+    pub(crate) fn check_step(
+        &self,
+        me: Server,
+        before: State,
+        answers_before: Answers,
+    ) -> ScenarioResult {
         let (state, answers) = (self.state(me), self.answers(me));
-        if [before.0.role, state.role].contains(&Role::Leader) {
-            let known = before.0.commit_index.max(self.core(me).log().base().0);
+        if [before.role, state.role].contains(&Role::Leader) {
+            let known = before.commit_index.max(self.core(me).log().base().0);
             for index in known + 1..=state.commit_index.min(state.last_index) {
                 self.check_commit(me, index)?;
             }
         }
-        if before.1.read.is_none() && matches!(answers.read, Some(Ok(_))) {
-            self.check_read(me, before.0.last_index)?;
+        if answers_before.read.is_none() && matches!(answers.read, Some(Ok(_))) {
+            self.check_read(me, before.last_index)?;
         }
-        if before.1.change.is_none() && answers.change == Some(Ok(())) {
+        if answers_before.change.is_none() && answers.change == Some(Ok(())) {
             self.check_success(me)?;
         }
         Ok(())
     }
 
+    /// Checks that an entry that a leader has committed is stored on a quorum.
     fn check_commit(&self, me: Server, index: Index) -> ScenarioResult {
         let term_on = |server| self.core(server).log().term_at(index);
         let term = term_on(me);
         let is_compacted = |server| self.core(server).log().base().0 >= index;
         let holders =
             self.world.servers.filter(|server| term_on(server) == term || is_compacted(server));
+
         // A command may be committed under a later configuration. A configuration must be
         // committed before the next one is appended.
         let (members, latest) = (self.members_at(me, index), self.members(me));
@@ -45,12 +53,13 @@ impl Cluster {
             "§6",
             format!("{me} committed entry {index}, although it was stored only on {holders}."),
             format!("It should have waited for a quorum of its configuration {members}."),
-            self.decision_without_quorum(Some(index)),
+            self.decision_without_quorum(LeaderDecision::Commit(index)),
         );
         Err(failure.losing_data())
     }
 
-    /// Rows disconnect servers only while no read is waiting.
+    /// Checks that a leader that has confirmed a read reaches a quorum. Rows disconnect servers
+    /// only while no read is waiting, so no other server can have confirmed it.
     fn check_read(&self, me: Server, last_index_before: Index) -> ScenarioResult {
         let reachable = self.world.connected | Set::of([me]);
         let members = self.members_at(me, last_index_before);
@@ -61,10 +70,11 @@ impl Cluster {
             "thesis §6.4",
             format!("{me} confirmed a read that arrived after that."),
             format!("It should have waited for a quorum of its configuration {members}."),
-            self.decision_without_quorum(None),
+            self.decision_without_quorum(LeaderDecision::Read),
         ))
     }
 
+    /// Checks that a change that a server reports as successful is committed.
     fn check_success(&self, me: Server) -> ScenarioResult {
         let committed = self.members_at(me, self.state(me).commit_index);
         let is_done = |voters| committed.voters == voters && !committed.is_joint();

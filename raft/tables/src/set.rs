@@ -159,10 +159,14 @@ impl fmt::Display for Members {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let voter = if self.is_joint() { "new voter" } else { "voter" };
         let sets = [("old voter", self.outgoing), (voter, self.voters), ("learner", self.learners)];
-        let describe = |(role, set): (&str, Set)| {
-            (!set.is_empty())
-                .then(|| format!("{role}{} {set}", if set.len() > 1 { "s" } else { "" }))
-        };
-        write!(out, "({})", Vec::from_iter(sets.into_iter().filter_map(describe)).join("; "))
+        let mut parts = Vec::new();
+        for (role, set) in sets {
+            match set.len() {
+                0 => {}
+                1 => parts.push(format!("{role} {set}")),
+                _ => parts.push(format!("{role}s {set}")),
+            }
+        }
+        write!(out, "({})", parts.join("; "))
     }
 }

@@ -16,26 +16,40 @@ use std::time::Duration;
 #[derive(Default)]
 pub(crate) struct Evidence {
     pub(crate) ballots: Ballots,
-    /// The commits by leaders, with their indexes, and the confirmations of reads.
-    pub(crate) decisions: Vec<(Stamp, Option<Index>)>,
+    /// The decisions of leaders, and their records.
+    pub(crate) decisions: Vec<(Stamp, LeaderDecision)>,
+}
+
+/// What a leader may do only with a quorum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeaderDecision {
+    Commit(Index),
+    Read,
 }
 
 impl Evidence {
     pub(crate) fn observe(&mut self, record: &Record) {
         self.ballots.observe(record);
-        match record.event {
-            Event::CoordCommit { index, .. } => self.decisions.push((record.at, Some(index))),
-            Event::ReadPoint { .. } => self.decisions.push((record.at, None)),
-            _ => {}
-        }
+        let decision = match record.event {
+            Event::CoordCommit { index, .. } => LeaderDecision::Commit(index),
+            Event::ReadPoint { .. } => LeaderDecision::Read,
+            _ => return,
+        };
+        self.decisions.push((record.at, decision));
     }
 }
 
 /// The cores of a row that is recorded. Each one runs in its own process if the grader asks for it.
 pub(crate) struct Trace {
     sim: Sim,
-    servers: Vec<(Box<dyn AnyCore>, Observer, Recorder)>,
+    servers: Vec<TracedServer>,
     pub(crate) evidence: Rc<RefCell<Evidence>>,
+}
+
+struct TracedServer {
+    core: Box<dyn AnyCore>,
+    observer: Observer,
+    recorder: Recorder,
 }
 
 impl Trace {
@@ -59,12 +73,12 @@ impl Trace {
         let observer =
             Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &saved, &effects, &recorder);
-        self.servers.insert(position(me), (core, observer, recorder));
+        self.servers.insert(position(me), TracedServer { core, observer, recorder });
         effects
     }
 
     pub(crate) fn core(&self, server: Server) -> &dyn AnyCore {
-        &*self.servers[position(server)].0
+        &*self.servers[position(server)].core
     }
 
     /// Steps a core, and records the step if `check` accepts its effects.
@@ -78,7 +92,7 @@ impl Trace {
     ) {
         // Steps get different times, so that they can be told apart in the trace.
         self.wait(1);
-        let (core, observer, recorder) = &mut self.servers[position(me)];
+        let TracedServer { core, observer, recorder } = &mut self.servers[position(me)];
         let before = core.state();
         self.sim.on_sync(me.into(), || {
             core.step(input, effects);
@@ -89,11 +103,11 @@ impl Trace {
     }
 
     pub(crate) fn record(&self, server: Server, event: Event) -> Stamp {
-        self.servers[position(server)].2.record(event, None, None)
+        self.servers[position(server)].recorder.record(event, None, None)
     }
 
     pub(crate) fn last_record(&self, server: Server) -> Option<Stamp> {
-        self.servers[position(server)].2.last()
+        self.servers[position(server)].recorder.last()
     }
 
     pub(crate) fn wait(&self, ms: Ms) {

@@ -68,21 +68,16 @@ impl Script {
         if self.servers != (1..=self.servers.len() as u8).map(Server).collect::<Vec<_>>() {
             return Err(ScriptError::ServerNumbers);
         }
-        if self
-            .voters
-            .as_ref()
-            .is_some_and(|voters| !self.servers.starts_with(voters) || voters.is_empty())
+        if let Some(voters) = &self.voters
+            && (voters.is_empty() || !self.servers.starts_with(voters))
         {
             return Err(ScriptError::Voters);
         }
+
         let is_unknown = |server: &Server| !self.servers.contains(server);
-        if let Some(server) = self
-            .real
-            .iter()
-            .chain(self.disks.iter().map(|(server, _)| server))
-            .find(|server| is_unknown(server))
-        {
-            return Err(ScriptError::UnknownServer(*server));
+        let with_disks = self.disks.iter().map(|(server, _)| server);
+        if let Some(server) = self.real.iter().chain(with_disks).copied().find(is_unknown) {
+            return Err(ScriptError::UnknownServer(server));
         }
         match self.steps.iter().find(|line| line.step.servers().iter().any(is_unknown)) {
             None => Ok(()),
@@ -97,19 +92,11 @@ impl Script {
         let (text, reason) = line.split_once("--").unwrap_or((line, ""));
         let words: Vec<&str> = text.split_whitespace().collect();
         let (verb, rest) = words.split_first()?;
-        if self.parse_setting(verb, rest)?.is_none() {
-            let step = parse_step(verb, rest, reason.trim())?;
-            self.steps.push(Line { number, text: text.trim().to_owned(), step });
-        }
-        Some(())
-    }
 
-    /// Parses a line that defines the servers or their configuration. Returns `Some(None)` for any
-    /// other line.
-    fn parse_setting(&mut self, verb: &str, rest: &[&str]) -> Option<Option<()>> {
+        // A line defines the servers or their configuration, or else it is a step.
         let servers = || servers(rest);
         let size = || rest.first()?.parse().ok().filter(|size| *size > 0);
-        match verb {
+        match *verb {
             "servers" => self.servers = servers()?,
             "real" => self.real = servers()?,
             "voters" => self.voters = Some(servers()?),
@@ -119,7 +106,8 @@ impl Script {
                 self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
             }
             "disk" => {
-                drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?))
+                let server = rest.first()?.parse().ok()?;
+                self.disks.insert(server, parse_saved(&rest[1..])?);
             }
             "replicate" => self.replicate = true,
             "durable" => self.durable = true,
@@ -129,9 +117,12 @@ impl Script {
             "committed" => self.committed = rest.first()?.parse().ok()?,
             "max_entries" => self.max_entries = size()?,
             "max_chunk" => self.max_chunk = size()?,
-            _ => return Some(None),
+            _ => {
+                let step = parse_step(verb, rest, reason.trim())?;
+                self.steps.push(Line { number, text: text.trim().to_owned(), step });
+            }
         }
-        Some(Some(()))
+        Some(())
     }
 }
 
@@ -236,11 +227,11 @@ fn join_words(rest: &[&str], from: usize) -> Option<String> {
 
 /// Decodes a recorded input.
 fn decode_input(hex: &str) -> Option<Input> {
-    let bytes = hex
-        .as_bytes()
-        .chunks(2)
-        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
-    decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
+    let mut bytes = Vec::new();
+    for digits in hex.as_bytes().chunks(2) {
+        bytes.push(u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?);
+    }
+    decode(&bytes).ok()
 }
 
 fn parse_expectation(words: &[&str], reason: String) -> Option<Step> {

@@ -53,9 +53,12 @@ pub fn value<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
     words.iter().find_map(|word| word.strip_prefix(key)?.strip_prefix('='))
 }
 
-/// Parses an optional `key=number`.
+/// Parses an optional `key=number`. Returns `Some(None)` if the key is absent.
 pub fn number<T: std::str::FromStr>(words: &[&str], key: &str) -> Option<Option<T>> {
-    value(words, key).map_or(Some(None), |number| number.parse().ok().map(Some))
+    match value(words, key) {
+        Some(number) => Some(Some(number.parse().ok()?)),
+        None => Some(None),
+    }
 }
 
 /// Parses `s1->s2` with an optional topic and position, where 1 is the oldest matching message.
@@ -125,9 +128,13 @@ pub fn members(words: &[&str]) -> Option<Membership> {
         names.map(|name| name.parse().ok()).collect::<Option<Vec<Server>>>()
     };
     let voters = parse_servers("voters")?;
-    (!voters.is_empty()).then_some(Membership::of(voters).with_learners(parse_servers("learners")?))
+    if voters.is_empty() {
+        return None;
+    }
+    Some(Membership::of(voters).with_learners(parse_servers("learners")?))
 }
 
+/// Parses a server's name, or `none`.
 fn server_or_none(word: &str) -> Option<Option<Server>> {
     if word == "none" { Some(None) } else { word.parse().ok().map(Some) }
 }
@@ -136,13 +143,14 @@ fn server_or_none(word: &str) -> Option<Option<Server>> {
 pub fn parse_saved(words: &[&str]) -> Option<Saved> {
     let terms = parse_terms(value(words, "log").unwrap_or(""))?;
     let entries = terms.into_iter().zip(1..).map(|(term, index)| entry(term, index)).collect();
-    let vote = value(words, "vote").map_or(Some(None), server_or_none)?;
+    let vote = server_or_none(value(words, "vote").unwrap_or("none"))?;
     let term = number(words, "term")?.unwrap_or(0);
     let mut log = Log::of(entries);
     let snap = match number(words, "snapshot")? {
         None => None,
+        Some(0) => return None,
         Some(index) => {
-            let term = log.term_at(index).filter(|_| index > 0)?;
+            let term = log.term_at(index)?;
             log.compact((index, term));
             Some(Snap { index, term, data: format!("upto{index}").into_bytes() })
         }

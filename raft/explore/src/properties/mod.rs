@@ -24,27 +24,39 @@ use view::LogView;
 pub struct History {
     /// The leader of each term.
     leaders: Vec<(Term, Server)>,
-    /// Every committed entry, starting at index 1, and the lowest term in which a server considered
-    /// it committed. `None` if the entry was already covered by a snapshot at the start.
-    committed: Vec<Option<(EntryKey, Term)>>,
+    /// Every committed entry, starting at index 1. `None` if the entry was already covered by a
+    /// snapshot at the start.
+    committed: Vec<Option<Committed>>,
+}
+
+/// A committed entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Committed {
+    index: Index,
+    entry: EntryKey,
+    /// The lowest term in which a server considered it committed.
+    commit_term: Term,
 }
 
 impl History {
     /// Returns the history of servers that start with these disks. The entries up to `commit_index`
     /// are already committed, each in its own term.
     pub fn from_disks(disks: &SortedMap<Server, Saved>, commit_index: Index) -> History {
-        let entry = |index| disks.values().find_map(|disk| disk.log.entry(index));
-        let entry_at =
-            |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
-        History { leaders: Vec::new(), committed: (1..=commit_index).map(entry_at).collect() }
+        let mut history = History::default();
+        for index in 1..=commit_index {
+            let entry = disks.values().find_map(|disk| disk.log.entry(index));
+            history.committed.push(entry.map(|entry| Committed {
+                index,
+                entry: (entry.term, operation(entry)),
+                commit_term: entry.term,
+            }));
+        }
+        history
     }
 
-    /// Returns the known committed entries: index, entry, and the term in which it was committed.
-    fn committed(&self) -> impl Iterator<Item = (Index, EntryKey, Term)> + '_ {
-        self.committed
-            .iter()
-            .zip(1..)
-            .filter_map(|(entry, index)| entry.map(|(entry, term)| (index, entry, term)))
+    /// Returns the known committed entries.
+    fn committed(&self) -> impl Iterator<Item = Committed> + '_ {
+        self.committed.iter().flatten().copied()
     }
 }
 
@@ -135,6 +147,10 @@ impl Change<'_> {
         self.servers.iter().copied().zip(self.views.iter().copied())
     }
 
+    fn servers_with(&self, condition: impl Fn(&View) -> bool) -> BTreeSet<Server> {
+        self.all().filter(|(_, view)| condition(view)).map(|(server, _)| server).collect()
+    }
+
     /// Checks every property that this change can violate, and adds the change to the history.
     ///
     /// # Errors
@@ -142,7 +158,8 @@ impl Change<'_> {
     pub fn check(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let before = self.before;
         let now = self.current_view();
-        if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term())
+        if let Some(term) = now.leader_term()
+            && before.leader_term() != Some(term)
         {
             self.check_election(term, history)?;
         }
@@ -185,15 +202,16 @@ impl Change<'_> {
                 sort_short(&mut history.leaders);
             }
         }
-        for (index, entry, commit_term) in history.committed() {
+
+        for Committed { index, entry: entry @ (entry_term, _), commit_term } in history.committed()
+        {
             if commit_term < term && !self.current_view().log.has_entry(index, entry) {
                 return violation(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
-                        "{me} was elected in term {term} without entry {index} of term {}, which \
-                         was committed in term {commit_term}",
-                        entry.0
+                        "{me} was elected in term {term} without entry {index} of term \
+                         {entry_term}, which was committed in term {commit_term}"
                     ),
                 );
             }
@@ -207,12 +225,10 @@ impl Change<'_> {
         let log = &self.current_view().log;
         for (other, view) in self.all() {
             let other_log = &view.log;
-            let Some(last_common_index) = (1..=log.last().min(other_log.last()))
-                .rev()
-                .find(|index| same_term(log, other_log, *index))
-            else {
-                continue;
-            };
+            let mut newest_first = (1..=log.last().min(other_log.last())).rev();
+            let last_common_index = newest_first.find(|index| same_term(log, other_log, *index));
+            let Some(last_common_index) = last_common_index else { continue };
+
             let entries_differ =
                 |index: &Index| match (log.entry_at(*index), other_log.entry_at(*index)) {
                     (Some(first), Some(second)) => first != second,
@@ -255,28 +271,29 @@ impl Change<'_> {
             if history.committed.len() == offset {
                 history.committed.push(None);
             }
-            match (history.committed[offset], now.log.entry_at(index)) {
-                (Some((entry, _)), Some(own_entry)) if entry != own_entry => {
-                    return violation(
-                        "State Machine Safety",
-                        "Figure 3, §5.4.3",
-                        format!(
-                            "{me} committed an entry from term {} at index {index}, where an entry \
-                             from term {} was already committed",
-                            own_entry.0, entry.0
-                        ),
-                    );
-                }
-                (None, Some(own_entry)) => {
-                    history.committed[offset] = Some((own_entry, now.state.term))
-                }
-                _ => {}
+            let own_entry = now.log.entry_at(index);
+            let Some(known) = &mut history.committed[offset] else {
+                let commit_term = now.state.term;
+                history.committed[offset] =
+                    own_entry.map(|entry| Committed { index, entry, commit_term });
+                continue;
+            };
+            if let Some(own_entry @ (own_term, _)) = own_entry
+                && own_entry != known.entry
+            {
+                let (known_term, _) = known.entry;
+                return violation(
+                    "State Machine Safety",
+                    "Figure 3, §5.4.3",
+                    format!(
+                        "{me} committed an entry from term {own_term} at index {index}, where an \
+                         entry from term {known_term} was already committed"
+                    ),
+                );
             }
 
             // Leader Completeness applies after the earliest term in which the entry is committed.
-            if let Some((_, commit_term)) = &mut history.committed[offset] {
-                *commit_term = (*commit_term).min(now.state.term);
-            }
+            known.commit_term = known.commit_term.min(now.state.term);
         }
 
         self.check_current_leaders(history)
@@ -286,21 +303,21 @@ impl Change<'_> {
     /// entry is committed.
     fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
         for (leader, view) in self.all() {
-            let is_missing = |(index, entry, commit_term): (Index, EntryKey, Term)| {
-                (view.leader_term() > Some(commit_term) && !view.log.has_entry(index, entry))
-                    .then_some((index, entry.0, commit_term))
-            };
-            if let Some((index, entry_term, commit_term)) = history.committed().find_map(is_missing)
+            let Some(term) = view.leader_term() else { continue };
+            for Committed { index, entry: entry @ (entry_term, _), commit_term } in
+                history.committed()
             {
-                return violation(
-                    "Leader Completeness",
-                    "Figure 3, §5.4",
-                    format!(
-                        "entry {index} of term {entry_term} was committed in term {commit_term}, \
-                         but {leader}, the leader of term {}, does not have it",
-                        view.state.term
-                    ),
-                );
+                if commit_term < term && !view.log.has_entry(index, entry) {
+                    return violation(
+                        "Leader Completeness",
+                        "Figure 3, §5.4",
+                        format!(
+                            "entry {index} of term {entry_term} was committed in term \
+                             {commit_term}, but {leader}, the leader of term {term}, does not \
+                             have it"
+                        ),
+                    );
+                }
             }
         }
         Ok(())
@@ -308,11 +325,8 @@ impl Change<'_> {
 
     /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
-        for (index, entry, _) in history.committed() {
-            let server_with_entry = |(server, view): (Server, &View)| {
-                view.durable.has_entry(index, entry).then_some(server)
-            };
-            let holders: BTreeSet<Server> = self.all().filter_map(server_with_entry).collect();
+        for Committed { index, entry: entry @ (entry_term, _), .. } in history.committed() {
+            let holders = self.servers_with(|view| view.durable.has_entry(index, entry));
             if !self.current_view().electorate.is_quorum(&holders) {
                 let names: Vec<String> = holders.iter().map(Server::to_string).collect();
                 let names =
@@ -321,9 +335,8 @@ impl Change<'_> {
                     "durable majority",
                     "§5.3, §5.4",
                     format!(
-                        "entry {index} of term {} was committed, but only {names} would still have \
-                         it after a crash",
-                        entry.0
+                        "entry {index} of term {entry_term} was committed, but only {names} would \
+                         still have it after a crash"
                     ),
                 );
             }
@@ -335,23 +348,20 @@ impl Change<'_> {
     /// quorum has more up-to-date logs (§5.4.1). A leader that commits an old entry by counting
     /// replicas violates this (Figure 8).
     fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
-        for (index, entry, commit_term) in history.committed() {
+        for Committed { index, entry: entry @ (entry_term, _), commit_term } in history.committed()
+        {
             for (server, view) in self.all().filter(|(_, view)| !view.log.has_entry(index, entry)) {
-                let would_vote = |(voter, other): (Server, &View)| {
-                    (view.log.end() >= other.log.end()).then_some(voter)
-                };
-                let electorate = &view.electorate;
-                if electorate.is_voter(server)
-                    && electorate.is_quorum(&self.all().filter_map(would_vote).collect())
+                let would_vote = |other: &View| view.log.end() >= other.log.end();
+                if view.electorate.is_voter(server)
+                    && view.electorate.is_quorum(&self.servers_with(would_vote))
                 {
                     return violation(
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
-                            "entry {index} of term {} was committed in term {commit_term}, but \
-                             {server}, which does not have it, has a log that is up to date enough \
-                             to win an election",
-                            entry.0
+                            "entry {index} of term {entry_term} was committed in term \
+                             {commit_term}, but {server}, which does not have it, has a log that \
+                             is up to date enough to win an election"
                         ),
                     );
                 }
@@ -362,7 +372,10 @@ impl Change<'_> {
 }
 
 fn same_term(first: &LogView, second: &LogView, index: Index) -> bool {
-    matches!((first.entry_at(index), second.entry_at(index)), (Some((first, _)), Some((second, _))) if first == second)
+    match (first.entry_at(index), second.entry_at(index)) {
+        (Some((first_term, _)), Some((second_term, _))) => first_term == second_term,
+        _ => false,
+    }
 }
 
 /// Checks the properties while a script plays.
@@ -396,8 +409,15 @@ impl PropertyMonitor {
     /// # Errors
     /// Returns an error with the first server whose change violates a property, and the violation.
     pub fn update(&mut self, now: Vec<(Server, View)>) -> Result<(), (Server, PropertyViolation)> {
-        let replace = |(server, view)| Some((server, self.views.insert(server, view)?));
-        let before: Vec<(Server, View)> = now.into_iter().filter_map(replace).collect();
+        // Store the new views. A server that has none yet has not changed.
+        let mut before = Vec::new();
+        for (server, view) in now {
+            let previous = self.views.insert(server, view);
+            if let Some(previous) = previous {
+                before.push((server, previous));
+            }
+        }
+
         let servers: Vec<Server> = self.views.iter().map(|(server, _)| *server).collect();
         let views: Vec<&View> = self.views.values().collect();
         for (server, before) in &before {

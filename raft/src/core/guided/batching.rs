@@ -6,7 +6,8 @@
 
 use super::{Core, Effect, Input, Req, Server};
 
-/// The state of a follower's window before it was presented as full.
+/// A follower's window, which limits the replication messages in flight to it, as it was before it
+/// was presented as full.
 struct Window {
     server: Server,
     in_flight: u8,
@@ -20,10 +21,11 @@ impl Core {
         if !self.leads(term) {
             return self.step(input, out);
         }
-        // A reply opens its sender's window, whatever it was before.
+        // Leave the window of a reply's sender alone, because the reply makes room in it anyway.
         let sender = if let Input::Reply { from, .. } = input { Some(from) } else { None };
         let first_effect = out.len();
 
+        // Step with full windows, so that no entries are sent, and then restore the windows.
         let windows = self.fill_windows(sender);
         self.step(input, out);
         for Window { server, in_flight, probing } in windows {
@@ -33,7 +35,9 @@ impl Core {
             }
         }
 
-        if let Some(sender) = sender.filter(|_| self.leads(term)) {
+        if let Some(sender) = sender
+            && self.leads(term)
+        {
             self.drop_commit_message(sender, out, first_effect);
         }
     }
@@ -46,7 +50,8 @@ impl Core {
             if Some(server) != except && progress.in_flight <= 1 {
                 let (in_flight, probing) = (progress.in_flight, progress.probing);
                 windows.push(Window { server, in_flight, probing });
-                (progress.in_flight, progress.probing) = (1, true);
+                progress.in_flight = 1;
+                progress.probing = true;
             }
         }
         windows

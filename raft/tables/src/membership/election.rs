@@ -66,7 +66,8 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
     let mut elections = Vec::new();
     for candidate in servers.iter() {
         let prospects = Prospects::of(cluster, candidate);
-        // What each server contributes to a key if it is cut off, and if it is connected.
+
+        // Compute what each server contributes to a key if it is cut off, and if it is connected.
         let [mut absent, mut present] = [Situation::default(); 2];
         for server in (prospects.members.all() | Set::of([candidate])).iter() {
             let view = views[position(server)];
@@ -83,7 +84,10 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
             absent[position(server)] = role;
             present[position(server)] = with_flags(role, &flags) | IS_CONNECTED;
         }
-        if !tried.insert(key(present) | ALL_SUBSETS) {
+
+        // Skip a candidate if an equivalent one has been tried, with all subsets of the servers.
+        let is_new_candidate = tried.insert(key(present) | ALL_SUBSETS);
+        if !is_new_candidate {
             continue;
         }
 
@@ -95,6 +99,8 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
             if tried.insert(key(situation)) {
                 elections.push(election);
             }
+
+            // If it loses only because of the partition, also cut it off after its pre-vote.
             let can_fail_late = prospects.wins_among(servers) && !prospects.wins_among(connected);
             if can_fail_late && tried.insert(key(situation) | AFTER_PRE_VOTE) {
                 elections.push(Election { is_after_pre_vote: true, ..election });
@@ -132,6 +138,8 @@ impl Election {
         let Election { candidate, connected, is_after_pre_vote } = self;
         let asked = if is_after_pre_vote { cluster.world.servers } else { connected };
         let prospects = Prospects::of(cluster, candidate);
+
+        // Make the servers free to vote.
         cluster.lose_all();
         cluster.connect(asked);
         cluster.forget_leader(asked)?;
@@ -144,27 +152,34 @@ impl Election {
             return Ok(false);
         }
 
+        // Hold the pre-vote, and then the vote.
         let is_candidate = cluster.campaign(candidate, asked, Role::Candidate)?;
         if is_after_pre_vote {
             cluster.connect(connected);
         }
         cluster.deliver_until(&|_| true, &|cluster| cluster.is_leader(candidate))?;
-        let supporters = prospects.supporters & connected;
-        let outcome = match (prospects.wins_among(connected), is_candidate) {
-            (true, _) if cluster.is_leader(candidate) => return Ok(true),
-            (true, _) => {
-                let mut failure = cluster.lost_election(candidate, supporters);
-                if !prospects.members.is_voter(candidate) {
-                    failure.expected +=
-                        " It is needed until it knows that its removal is committed.";
-                }
-                return Err(failure);
-            }
-            _ if cluster.is_leader(candidate) => "was elected",
-            (false, true) if !is_after_pre_vote => "started an election",
-            _ => return Ok(false),
-        };
 
+        // A candidate with enough support must have won.
+        let supporters = prospects.supporters & connected;
+        if prospects.wins_among(connected) {
+            if cluster.is_leader(candidate) {
+                return Ok(true);
+            }
+            let mut failure = cluster.lost_election(candidate, supporters);
+            if !prospects.members.is_voter(candidate) {
+                failure.expected += " It is needed until it knows that its removal is committed.";
+            }
+            return Err(failure);
+        }
+
+        // Any other one must have lost, and must not have won a pre-vote among the same servers.
+        let outcome = if cluster.is_leader(candidate) {
+            "was elected"
+        } else if is_candidate && !is_after_pre_vote {
+            "started an election"
+        } else {
+            return Ok(false);
+        };
         let members = prospects.members;
         let reason = if prospects.may_campaign {
             format!("only {supporters} may vote for it, which is not a quorum of")

@@ -18,6 +18,8 @@ pub(super) fn check(
 ) -> ScenarioResult {
     let was_complete = cluster.is_change_complete();
     cluster.connect(connected);
+
+    // The change needs all servers that are not voters yet, and both quorums.
     let can_complete = (change.new.all() - change.old.voters - connected).is_empty()
         && change.old.has_quorum_in(connected)
         && change.new.has_quorum_in(connected);
@@ -43,22 +45,28 @@ fn serve(
     can_complete: bool,
     has_reads: bool,
 ) -> Result<Members, Expectation> {
-    let mut client = Client { first: cluster.world.last_id + 1, has_reads, ..Client::default() };
+    let mut client =
+        Client { first_command: cluster.world.last_id + 1, has_reads, ..Client::default() };
     let start = cluster.world.now;
 
     loop {
         client.send_requests(cluster)?;
         cluster.settle()?;
+
+        // Stop if all is done, or if nothing more can be done without a quorum.
         let members = latest_members(cluster);
         let is_served = client.is_served(cluster, members);
-        let is_at_rest = cluster.is_change_complete() || !can_complete && !members.is_joint();
-        if is_served && is_at_rest || !members.has_quorum_in(cluster.world.connected) {
+        let is_at_rest = cluster.is_change_complete() || (!can_complete && !members.is_joint());
+        if (is_served && is_at_rest) || !members.has_quorum_in(cluster.world.connected) {
             return Ok(members);
         }
+
+        // Send a new leader the requests at once. Otherwise, let time pass.
         if !is_served && client.has_new_leader(cluster) {
             continue;
         }
-        if !cluster.tick(start + if is_served { MAX_CHANGE_MS } else { MAX_WAIT_MS })? {
+        let deadline = start + if is_served { MAX_CHANGE_MS } else { MAX_WAIT_MS };
+        if !cluster.tick(deadline)? {
             return Err(if is_served {
                 cluster.incomplete_change()
             } else {
@@ -74,7 +82,7 @@ fn serve(
 /// Returns the latest configuration in the most recent log of a connected server.
 fn latest_members(cluster: &Cluster) -> Members {
     let server = cluster.world.connected.iter().max_by_key(|server| cluster.log_end(*server));
-    server.map_or(cluster.world.first, |server| cluster.members(server))
+    server.map_or(cluster.world.initial_members, |server| cluster.members(server))
 }
 
 /// Checks that the leader passes its quorum checks if, and only if, it reaches a quorum.
@@ -114,7 +122,7 @@ fn check_quorum(cluster: &mut Cluster, members: Members) -> ScenarioResult {
 #[derive(Default)]
 struct Client {
     /// No command of this client has a lower number.
-    first: u64,
+    first_command: u64,
     has_reads: bool,
     /// The last leader that got the requests, and its term.
     asked: Option<(Server, u64)>,
@@ -134,9 +142,12 @@ impl Client {
 
     fn is_served(&self, cluster: &Cluster, members: Members) -> bool {
         self.has_read(cluster)
-            && cluster.lacking(members.all() & cluster.world.connected, self.first).is_empty()
+            && cluster
+                .lacking(members.all() & cluster.world.connected, self.first_command)
+                .is_empty()
     }
 
+    /// Sends the leader what has not succeeded yet, if the leader is new or has refused it.
     fn send_requests(&mut self, cluster: &mut Cluster) -> ScenarioResult {
         let Some(leader) = cluster.leader() else { return Ok(()) };
         let (is_new, answers) = (self.has_new_leader(cluster), cluster.answers(leader));
@@ -144,7 +155,9 @@ impl Client {
         if !self.has_read(cluster) && (is_new || answers.read.is_some()) {
             cluster.read(leader)?;
         }
-        if answers.delivered < self.first && (is_new || matches!(answers.proposal, Some(Err(_)))) {
+        if answers.delivered < self.first_command
+            && (is_new || matches!(answers.proposal, Some(Err(_))))
+        {
             cluster.propose(leader)?;
         }
         Ok(())
@@ -152,7 +165,7 @@ impl Client {
 
     fn failure(&self, cluster: &Cluster, members: Members) -> Expectation {
         let connected = cluster.world.connected;
-        let lacking = cluster.lacking(members.all() & connected, self.first);
+        let lacking = cluster.lacking(members.all() & connected, self.first_command);
         let (source, problem) = if lacking.is_empty() {
             ("thesis §6.4", "no leader had confirmed a read".to_owned())
         } else {

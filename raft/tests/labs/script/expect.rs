@@ -52,26 +52,22 @@ impl World {
         unmet
     }
 
+    /// Checks that the newest reply on a link is `granted` or not, and has this term.
     pub(super) fn expect_answer(
         &self,
         text: &str,
         link: &Selector,
-        (granted, term): (bool, Option<Term>),
+        granted: bool,
+        term: Option<Term>,
         reason: &str,
     ) -> ScenarioResult {
-        let last_reply = self.last_reply(link).map(|(_, rep)| rep);
-        let did_grant = match last_reply {
-            Some(Rep::PreVote(rep) | Rep::Vote(rep)) => rep.granted,
-            Some(Rep::Append(rep)) => rep.success,
-            Some(Rep::Install(rep)) => rep.installed,
-            // The reply contains only the term.
-            Some(Rep::TimeoutNow(_)) => granted,
-            None => {
-                self.find(text, link)?;
-                return Ok(());
-            }
+        let Some((_, rep)) = self.last_reply(link) else {
+            self.find(text, link)?;
+            return Ok(());
         };
-        if let Some((rep, term)) = last_reply.zip(term).filter(|(rep, term)| rep.term() != *term) {
+        if let Some(term) = term
+            && rep.term() != term
+        {
             let message = format!(
                 "{} replied to the {} from {} with term {}, but its own term is {term}.",
                 link.from,
@@ -81,20 +77,30 @@ impl World {
             );
             return Err(self.unmet(message, reason, link.from, "its reply"));
         }
+
+        let did_grant = match rep {
+            Rep::PreVote(rep) | Rep::Vote(rep) => rep.granted,
+            Rep::Append(rep) => rep.success,
+            Rep::Install(rep) => rep.installed,
+            // The reply contains only the term.
+            Rep::TimeoutNow(_) => granted,
+        };
         if did_grant == granted {
             return Ok(());
         }
         if granted && let Some(unmet) = self.explain_stalled_transfer(link.from) {
             return Err(unmet);
         }
-        let is_vote_reply = matches!(last_reply, Some(Rep::PreVote(_) | Rep::Vote(_)));
+
+        // Describe the wrong reply.
+        let is_vote_reply = matches!(rep, Rep::PreVote(_) | Rep::Vote(_));
         let (actual, expected_verb) = match (did_grant, is_vote_reply) {
             (true, true) => ("granted", "refused"),
             (true, false) => ("accepted", "rejected"),
             (false, true) => ("refused", "granted"),
             (false, false) => ("rejected", "accepted"),
         };
-        let request = last_reply.map_or("message", request_name);
+        let request = request_name(rep);
         let message = format!("{} {actual} the {request} from {}", link.from, link.to);
         let expected = format!("{} should have {expected_verb} it.", link.from);
         let (message, reason) = match reason {

@@ -16,6 +16,7 @@ use anyhow::bail;
 use labrpc::encode;
 use raft::core::{Config, Durability, Input, Saved, Server};
 use raft::storage;
+use scenario::ScenarioResult;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -45,50 +46,29 @@ pub(crate) fn from_run(
     if first.is_some_and(|saved| *saved != Saved::default()) {
         bail!("{name} starts with data on its disks, which a script cannot express yet");
     }
+
     let head = preamble(servers, config);
     let script = Script::parse(&head)?;
-    let mut setup = Setup::new(name, servers as u8);
-    (setup.replicate, setup.durability) = (config.replicate, config.durability);
-    (setup.max_entries, setup.max_chunk, setup.membership_can_change) =
-        (config.max_entries, config.max_chunk, config.members);
-    setup.voters = config.voters.len() as u8;
+    let setup = Setup {
+        replicate: config.replicate,
+        durability: config.durability,
+        max_entries: config.max_entries,
+        max_chunk: config.max_chunk,
+        membership_can_change: config.members,
+        voters: config.voters.len() as u8,
+        ..Setup::new(name, servers as u8)
+    };
+
+    // The lines are shared, because a rule violation ends the simulation at any point.
     let lines: Rc<RefCell<Vec<String>>> = Rc::default();
-    let durability = config.durability;
-    let shared_lines = lines.clone();
+    let writer = ScriptWriter { head: head.clone(), lines: lines.clone() };
     let recording = recording.to_vec();
-    let header = head.clone();
     let config = setup.config();
     simulate_without_servers(0, setup, move |sim, _| async move {
         let mut world = World::new(sim, &script, config, "the run").await;
-        let mut builder = ScriptBuilder::new(&recording, durability);
-        for (index, (input, _)) in recording.iter().enumerate() {
-            builder.position = index;
-            if builder.is_lost(&world, input) {
-                shared_lines.borrow_mut().insert(
-                    0,
-                    format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len()),
-                );
-                break;
-            }
-            for line in [builder.line(&world, input), None] {
-                // A crash is added after everything the server did before crashing.
-                let Some(line) = line.or_else(|| builder.crash(&world, index)) else { continue };
-                shared_lines.borrow_mut().push(line.clone());
-                // The script language supports everything that this module writes.
-                let parsed = Script::parse(&format!("{header}{line}\n"))
-                    .unwrap_or_else(|error| panic!("{error}"));
-                world.sim.sleep(Duration::from_millis(1)).await;
-                for step in &parsed.steps {
-                    world.play(&step.text, &step.step).await?;
-                }
-            }
-            shared_lines.borrow_mut().extend(builder.drop_lost(&mut world));
-            if shared_lines.borrow().len() > MAX_STEPS {
-                break;
-            }
-        }
-        Ok(())
+        writer.write(&mut world, &recording).await
     });
+
     let lines = lines.take();
     if lines.len() > MAX_STEPS {
         bail!(
@@ -97,6 +77,53 @@ pub(crate) fn from_run(
         );
     }
     Ok(format!("{head}{}\n", lines.join("\n")))
+}
+
+/// Writes the steps of a script, and plays each one.
+struct ScriptWriter {
+    /// The lines before the first step.
+    head: String,
+    lines: Rc<RefCell<Vec<String>>>,
+}
+
+impl ScriptWriter {
+    async fn write(&self, world: &mut World, recording: &[RecordedStep]) -> ScenarioResult {
+        let mut builder = ScriptBuilder::new(recording, world.config.durability);
+        for (index, (input, _)) in recording.iter().enumerate() {
+            builder.position = index;
+            if builder.is_lost(world, input) {
+                let note = format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len());
+                self.lines.borrow_mut().insert(0, note);
+                break;
+            }
+
+            if let Some(line) = builder.line(world, input) {
+                self.add(world, line).await?;
+            }
+            // A crash is added after everything the server did before crashing.
+            if let Some(line) = builder.crash(world, index) {
+                self.add(world, line).await?;
+            }
+
+            self.lines.borrow_mut().extend(builder.drop_lost(world));
+            if self.lines.borrow().len() > MAX_STEPS {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn add(&self, world: &mut World, line: String) -> ScenarioResult {
+        self.lines.borrow_mut().push(line.clone());
+        // The script language supports everything that this module writes.
+        let parsed = Script::parse(&format!("{}{line}\n", self.head));
+        let parsed = parsed.unwrap_or_else(|error| panic!("{error}"));
+        world.sim.sleep(Duration::from_millis(1)).await;
+        for step in &parsed.steps {
+            world.play(&step.text, &step.step).await?;
+        }
+        Ok(())
+    }
 }
 
 fn preamble(servers: usize, config: &Config) -> String {
@@ -163,6 +190,7 @@ fn count_in_flight(world: &World, expected_key: &MessageKey) -> usize {
     world.packets.iter().filter(has_same_key).count()
 }
 
+/// Chooses the lines for the events of a run.
 struct ScriptBuilder {
     /// The position of the current event.
     position: usize,
@@ -217,8 +245,10 @@ impl ScriptBuilder {
     /// Returns the line for an input. All servers are started at the beginning of a script.
     fn line(&mut self, world: &World, input: &RecordedInput) -> Option<String> {
         match input {
-            RecordedInput::Start(me, _) if self.started.insert(*me) => None,
-            RecordedInput::Start(me, _) => Some(format!("restart {me}")),
+            RecordedInput::Start(me, _) => {
+                let is_first_start = self.started.insert(*me);
+                if is_first_start { None } else { Some(format!("restart {me}")) }
+            }
             RecordedInput::Input(me, input) => Some(self.input(world, *me, input)),
         }
     }
@@ -229,6 +259,7 @@ impl ScriptBuilder {
         Some(format!("crash {me} keep={}", surviving_writes(world, me, &saved)))
     }
 
+    /// Returns the line that passes an input to a server, or a `given` line if there is no other.
     fn input(&mut self, world: &World, me: Server, input: &Input) -> String {
         let packet = |expected_key: &MessageKey, late: bool| {
             let has_same_key =
@@ -239,13 +270,10 @@ impl ScriptBuilder {
             Input::Request { .. } | Input::Reply { rep: Some(_), .. } => {
                 let key = arriving_message(me, input).expect("the input is a message");
                 let late = matches!(input, Input::Reply { late: true, .. });
-                let verb = if self.required_copies.count_after(self.position, &key) + 1
-                    > count_in_flight(world, &key)
-                {
-                    "repeat"
-                } else {
-                    "deliver"
-                };
+                // Keep the message in flight if later arrivals need all its copies.
+                let needed_later = self.required_copies.count_after(self.position, &key);
+                let verb =
+                    if needed_later >= count_in_flight(world, &key) { "repeat" } else { "deliver" };
                 let matching = packet(&key, late).or_else(|| packet(&key, !late));
                 matching.map(|packet| format!("{verb} {}", message_name(&world.packets, packet)))
             }

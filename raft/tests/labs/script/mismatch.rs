@@ -30,20 +30,16 @@ impl World {
         };
         let state = real.core.state();
         let log = real.core.log();
-        state_mismatch(server, real.last_leader, &state, expected)
+        role_or_term_mismatch(server, &state, expected)
+            .or_else(|| vote_mismatch(server, &state, expected))
+            .or_else(|| leader_mismatch(server, real.last_leader, &state, expected))
             .or_else(|| timer_mismatch(server, real, &state, expected))
             .or_else(|| log_mismatch(server, Some(&state), log, expected))
             .or_else(|| answer_mismatch(server, real, expected))
     }
 }
 
-/// `last_leader` is the last leader that the server heard from, and that leader's term.
-fn state_mismatch(
-    server: Server,
-    last_leader: Option<(Server, Term)>,
-    state: &State,
-    expected: &Expected,
-) -> Option<Mismatch> {
+fn role_or_term_mismatch(server: Server, state: &State, expected: &Expected) -> Option<Mismatch> {
     let term = state.term;
     if let Some(role) = expected.role.filter(|role| *role != state.role) {
         let actual = role_name(state.role);
@@ -53,35 +49,47 @@ fn state_mismatch(
             format!("{server} should be {expected} after the messages it received."),
         );
     }
-    if let Some(expected) = expected.term.filter(|expected| *expected != term) {
-        return mismatch(
-            format!("{server} is in term {term}, not in term {expected}."),
-            format!("{server} should adopt the highest term that it has seen, {expected} (§5.1)."),
-        );
-    }
-    if let Some(expected) = expected.vote.filter(|vote| *vote != state.voted_for) {
-        let message = match (state.voted_for, expected) {
-            (None, _) => format!("{server} has recorded no vote in term {term}."),
-            (Some(actual), None) => format!("{server} has voted for {actual} in term {term}."),
-            (Some(actual), Some(to)) => {
-                format!("{server} has voted for {actual} in term {term}, not for {to}.")
-            }
-        };
-        let expected = match (expected, state.voted_for) {
-            (Some(to), None) => format!(
-                "{server} voted for {to} and should remember that vote, because otherwise it could \
-                 vote a second time (Figure 2, votedFor)."
-            ),
-            (Some(to), Some(_)) => {
-                format!("{server} should keep its vote for {to} for the whole term (§5.2).")
-            }
-            (None, _) => format!(
-                "{server} has granted no vote in term {term}, so it should have no vote recorded \
-                 (Figure 2, votedFor)."
-            ),
-        };
-        return mismatch(message, expected);
-    }
+    let expected = expected.term.filter(|expected| *expected != term)?;
+    mismatch(
+        format!("{server} is in term {term}, not in term {expected}."),
+        format!("{server} should adopt the highest term that it has seen, {expected} (§5.1)."),
+    )
+}
+
+fn vote_mismatch(server: Server, state: &State, expected: &Expected) -> Option<Mismatch> {
+    let term = state.term;
+    let expected_vote = expected.vote.filter(|vote| *vote != state.voted_for)?;
+    let message = match (state.voted_for, expected_vote) {
+        (None, _) => format!("{server} has recorded no vote in term {term}."),
+        (Some(actual), None) => format!("{server} has voted for {actual} in term {term}."),
+        (Some(actual), Some(to)) => {
+            format!("{server} has voted for {actual} in term {term}, not for {to}.")
+        }
+    };
+    let expected = match (state.voted_for, expected_vote) {
+        (None, Some(to)) => format!(
+            "{server} voted for {to} and should remember that vote, because otherwise it could \
+             vote a second time (Figure 2, votedFor)."
+        ),
+        (Some(_), Some(to)) => {
+            format!("{server} should keep its vote for {to} for the whole term (§5.2).")
+        }
+        (_, None) => format!(
+            "{server} has granted no vote in term {term}, so it should have no vote recorded \
+             (Figure 2, votedFor)."
+        ),
+    };
+    mismatch(message, expected)
+}
+
+/// `last_leader` is the last leader that the server heard from, and that leader's term.
+fn leader_mismatch(
+    server: Server,
+    last_leader: Option<(Server, Term)>,
+    state: &State,
+    expected: &Expected,
+) -> Option<Mismatch> {
+    let term = state.term;
     let expected_leader = expected.leader.filter(|leader| *leader != state.leader_id)?;
     let expected = match expected_leader {
         Some(leader) if leader == server => {
@@ -175,20 +183,14 @@ fn log_mismatch(
     let terms: Vec<Term> = log.entries().iter().map(|entry| entry.term).collect();
     let base = log.base().0;
     if let Some(expected_terms) = expected.log.as_ref().filter(|expected| **expected != terms) {
-        // Detects a leader whose log is missing only one entry of its own term.
-        let no_op = state.filter(|state| {
-            let mut without_no_op = expected_terms.clone();
-            let last = expected_terms.iter().rposition(|term| *term == state.term);
-            last.map(|index| without_no_op.remove(index)).is_some()
-                && state.role == Role::Leader
-                && without_no_op == terms
-        });
-        let expected = match no_op {
-            Some(State { term, .. }) => format!(
-                "{server} is the leader of term {term}, and should have started the term with a \
-                 no-op entry (thesis §6.4)."
-            ),
-            None => {
+        let expected = match state {
+            Some(state @ State { term, .. }) if lacks_only_no_op(state, &terms, expected_terms) => {
+                format!(
+                    "{server} is the leader of term {term}, and should have started the term with \
+                 a no-op entry (thesis §6.4)."
+                )
+            }
+            _ => {
                 format!("{server} should have {} by now (§5.3).", describe_entries(expected_terms))
             }
         };
@@ -200,14 +202,17 @@ fn log_mismatch(
         );
         return mismatch(message, expected);
     }
+
     if let Some(last) = expected.last.filter(|last| *last != log.last_index()) {
         return mismatch(
             format!("{server}'s log ends at index {}, not at {last}.", log.last_index()),
             format!("{server} should have the entries up to {last} (§5.3)."),
         );
     }
-    if let Some((state, expected_commit)) =
-        state.zip(expected.commit).filter(|(state, expected)| state.commit_index != *expected)
+
+    if let Some(state) = state
+        && let Some(expected_commit) = expected.commit
+        && state.commit_index != expected_commit
     {
         let expected = match state.role {
             _ if state.commit_index < base => format!(
@@ -233,6 +238,7 @@ fn log_mismatch(
             claims_too_much: state.commit_index > expected_commit,
         });
     }
+
     let expected = expected.snapshot.filter(|index| *index != base)?;
     Some(Mismatch {
         actual: format!(
@@ -241,6 +247,16 @@ fn log_mismatch(
         expected: format!("{server} should have the snapshot up to {expected} by now (§7)."),
         claims_too_much: base > expected,
     })
+}
+
+/// Returns whether this is a leader whose log is missing only one entry of its own term.
+fn lacks_only_no_op(state: &State, terms: &[Term], expected_terms: &[Term]) -> bool {
+    let Some(last_own) = expected_terms.iter().rposition(|term| *term == state.term) else {
+        return false;
+    };
+    let mut without_no_op = expected_terms.to_vec();
+    without_no_op.remove(last_own);
+    state.role == Role::Leader && without_no_op == terms
 }
 
 fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Option<Mismatch> {

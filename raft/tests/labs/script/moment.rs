@@ -177,12 +177,10 @@ fn state(world: &World, real: &RealServer) -> ServerState {
         unsynced: real.unsynced(),
         timers: real.timers.iter().copied().map(timer_word).collect(),
         members: world.config.members.then(|| describe_members(real.core.membership())),
-        known: real
-            .core
-            .fields()
-            .filter(|_| state.role == Role::Leader)
-            .map(find_peer_indexes)
-            .unwrap_or_default(),
+        known: match real.core.fields() {
+            Some(fields) if state.role == Role::Leader => find_peer_indexes(fields),
+            _ => PeerIndexes::default(),
+        },
     }
 }
 

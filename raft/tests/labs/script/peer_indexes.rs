@@ -37,16 +37,23 @@ fn figure_2_name(name: &str) -> Option<&'static str> {
 /// Calls `visit` for each number in a value's `Debug` output, passing the names of all enclosing
 /// fields and keys.
 fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
+    // For each open bracket, the name of the current field or key.
     let mut names = vec![""];
     let mut start = 0;
     let mut quoted = false;
     let mut escaped = false;
     for (offset, c) in text.char_indices() {
-        if quoted || c == '"' {
-            quoted = !quoted || c != '"' || escaped;
-            escaped = quoted && c == '\\' && !escaped;
+        // Skip strings, which may contain brackets and commas.
+        if quoted {
+            quoted = escaped || c != '"';
+            escaped = !escaped && c == '\\';
             continue;
         }
+        if c == '"' {
+            quoted = true;
+            continue;
+        }
+
         let word = text[start..offset].trim();
         match c {
             ':' => *names.last_mut().expect("there is an open bracket") = word,

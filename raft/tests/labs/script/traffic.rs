@@ -52,15 +52,10 @@ impl World {
             world.mismatch(*server, expected).map(|mismatch| (*server, mismatch))
         };
         self.deliver_until(is_involved, |world| until.is_some() && mismatch(world).is_none())?;
-        match mismatch(self) {
-            Some((server, mismatch)) => Err(self.stalled_exchange(
-                server,
-                if server == first { second } else { first },
-                mismatch,
-                reason,
-            )),
-            None => Ok(()),
-        }
+
+        let Some((server, mismatch)) = mismatch(self) else { return Ok(()) };
+        let other = if server == first { second } else { first };
+        Err(self.stalled_exchange(server, other, mismatch, reason))
     }
 
     /// Creates the failure for a server that still does not meet the expectation when no more
@@ -95,7 +90,11 @@ impl World {
             };
             let next =
                 self.packets.iter().position(|packet| is_match(packet) && is_arrival(packet));
-            let Some(next) = next.filter(|_| !is_done(self)) else { return Ok(()) };
+            let Some(next) = next else { return Ok(()) };
+            if is_done(self) {
+                return Ok(());
+            }
+
             let packet = self.packets.remove(next);
             if packet.message.is_reply() {
                 last_reply = Some(packet.clone());

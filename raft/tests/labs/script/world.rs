@@ -147,29 +147,27 @@ impl World {
         config: Config,
         source: &'static str,
     ) -> World {
-        let (real, scripted, packets, cuts, disks) = Default::default();
-        let servers = script.servers.clone();
         let monitor = script.invariants.then(|| {
             PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some())
         });
-        let mode = script.mode;
         let mut world = World {
             sim,
             source,
             config,
-            real,
-            scripted,
-            servers,
-            packets,
-            cuts,
+            real: BTreeMap::new(),
+            scripted: BTreeMap::new(),
+            servers: script.servers.clone(),
+            packets: Vec::new(),
+            cuts: BTreeSet::new(),
             stalled_transfer: None,
             next_call: 0,
             monitor,
-            mode,
+            mode: script.mode,
             autosync: script.autosync,
             skip_redundant: script.skip_redundant,
-            disks,
+            disks: BTreeMap::new(),
         };
+
         for &server in &script.servers {
             let saved = script.disks.get(&server).cloned();
             if script.real.contains(&server) {
@@ -186,8 +184,11 @@ impl World {
     /// In a script with `autosync`, makes all writes durable, including those that a sync causes.
     /// Returns whether there were any.
     async fn sync_automatically(&mut self) -> bool {
+        if !self.autosync {
+            return false;
+        }
         let mut has_synced = false;
-        for real in self.real.values_mut().filter(|_| self.autosync) {
+        for real in self.real.values_mut() {
             for _ in 0..MAX_SYNCS {
                 has_synced |= real.unsynced() > 0;
                 real.sync(None, &mut self.packets).await;
@@ -248,7 +249,7 @@ impl World {
                 self.expect_server(*server, expected, reason)?
             }
             Step::ExpectAnswer { link, granted, term, reason } => {
-                self.expect_answer(text, link, (*granted, *term), reason)?;
+                self.expect_answer(text, link, *granted, *term, reason)?;
             }
             Step::ExpectRequest { link, last, reason } => {
                 self.expect_request(text, link, *last, reason)?
@@ -286,7 +287,11 @@ impl World {
     ) -> ScenarioResult {
         let mut result = self.exchange(between, until, reason);
         for _ in 0..MAX_DELIVERIES {
-            if until.is_some() && result.is_ok() || !self.sync_automatically().await {
+            if until.is_some() && result.is_ok() {
+                break;
+            }
+            let has_synced = self.sync_automatically().await;
+            if !has_synced {
                 break;
             }
             result = self.exchange(between, until, reason);
