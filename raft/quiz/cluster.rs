@@ -5,11 +5,11 @@
 
 use crate::hash;
 use raft::core::{
-    Call, Config, Core, Durability, Effect, Index, Input, Membership, Ms, Req, Role, Saved, Server,
-    Timer, Write,
+    Config, Core, Durability, Effect, Index, Input, Membership, Ms, Role, Saved, Server, Term,
+    Timer,
 };
-use raft::release::Release;
-use raft::storage::{apply, durable};
+use raft::observe::reply_details;
+use raft::stepping::{Packet, ServerIo};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::ops::RangeInclusive;
@@ -58,29 +58,28 @@ impl Step {
         let Step::Input(_, before, input) = self else {
             return hash(&(effects, after.voted_for.is_some(), after.last_index.min(3)));
         };
-        let (before, logs_differ) = (before.state(), before.log().last_term() != after.last_term);
-        let kind = match input {
-            Input::Request { req, .. } => {
-                hash(&(discriminant(req), req.replicates(), req.term().cmp(&before.term)))
-            }
-            Input::Reply { req, rep, late, .. } => {
-                let details = rep
-                    .as_ref()
-                    .map(|rep| raft::observe::reply_details(req, rep).as_ref().map(discriminant));
-                hash(&(
-                    discriminant(req),
-                    req.replicates(),
-                    req.term() == before.term,
-                    details,
-                    late,
-                ))
-            }
-            Input::Timer(timer) => hash(timer),
-            _ => 0,
-        };
+        let logs_differ = before.log().last_term() != after.last_term;
+        let before = before.state();
         let changes =
             (after.term > before.term, after.last_index.cmp(&before.last_index), logs_differ);
+        let kind = input_shape(input, before.term);
         hash(&(discriminant(input), kind, before.role, after.role, changes, effects))
+    }
+}
+
+/// The part of [`Step::shape`] that tells messages and timers apart. `term` is the receiver's.
+fn input_shape(input: &Input, term: Term) -> u64 {
+    match input {
+        Input::Request { req, .. } => {
+            hash(&(discriminant(req), req.replicates(), req.term().cmp(&term)))
+        }
+        Input::Reply { req, rep, late, .. } => {
+            let details =
+                rep.as_ref().map(|rep| reply_details(req, rep).as_ref().map(discriminant));
+            hash(&(discriminant(req), req.replicates(), req.term() == term, details, late))
+        }
+        Input::Timer(timer) => hash(timer),
+        _ => 0,
     }
 }
 
@@ -114,6 +113,7 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
             panics.push(panic);
         }
     }
+
     let tolerated_panics = RUNS as usize / 2;
     if panics.len() > tolerated_panics {
         return Err(panics.swap_remove(tolerated_panics));
@@ -127,22 +127,23 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
 /// Sorts the requests among a step's effects. Each process must collect the same steps, although a
 /// core may send in the order of a `HashSet`.
 fn sort_by_recipient(effects: &mut [Effect]) {
-    let recipient =
-        |effect: &Effect| if let Effect::Send { to, .. } = effect { Some(*to) } else { None };
-    let mut sorted: Vec<Effect> =
-        effects.iter().filter(|effect| recipient(effect).is_some()).cloned().collect();
-    sorted.sort_by_key(recipient);
-    for (slot, send) in effects.iter_mut().filter(|effect| recipient(effect).is_some()).zip(sorted)
-    {
-        *slot = send;
+    let mut positions = Vec::new();
+    let mut sends = Vec::new();
+    for (position, effect) in effects.iter().enumerate() {
+        if let Effect::Send { to, .. } = effect {
+            positions.push(position);
+            sends.push((*to, effect.clone()));
+        }
+    }
+
+    sends.sort_by_key(|(to, _)| *to);
+    for (position, (_, send)) in positions.into_iter().zip(sends) {
+        effects[position] = send;
     }
 }
 
 enum Event {
-    Request {
-        from: Server,
-        req: Req,
-    },
+    Request(Packet<()>),
     Input(Input),
     Sync,
     /// A client, an administrator or a fault intervenes.
@@ -152,11 +153,7 @@ enum Event {
 #[derive(Default)]
 struct QuizServer {
     core: Option<Core>,
-    disk: Saved,
-    unsynced: Vec<Write>,
-    release: Release,
-    /// The requests that have not been answered yet.
-    calls: BTreeMap<Call, (Server, Req)>,
+    io: ServerIo<()>,
 }
 
 struct Cluster<'a> {
@@ -186,11 +183,11 @@ impl Cluster<'_> {
             }
             self.now = now;
             match event {
-                Event::Request { from, req } => {
-                    let calls = &mut self.node(server).calls;
-                    let call = calls.last_key_value().map_or(1, |(last, _)| last + 1);
-                    calls.insert(call, (from, req.clone()));
-                    self.input(server, Input::Request { from, call, req });
+                Event::Request(request) => {
+                    let io = &mut self.node(server).io;
+                    let call = io.calls.iter().next_back().map_or(1, |(last, _)| last + 1);
+                    let input = io.receive(request, call, false);
+                    self.input(server, input);
                 }
                 Event::Input(input) => self.input(server, input),
                 Event::Sync => self.sync(server),
@@ -199,6 +196,8 @@ impl Cluster<'_> {
         }
     }
 
+    /// Schedules the next intervention, and then picks one at random: it isolates, reconnects or
+    /// restarts a server, changes the voters, transfers leadership, or proposes commands.
     fn intervene(&mut self) {
         self.schedule(50..=600, Server(1), Event::Intervention);
         let any_server = self.any_server();
@@ -215,7 +214,7 @@ impl Cluster<'_> {
                 self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
             }
             9 if self.config.members => {
-                let to = (self.draw(0..=1) == 0).then_some(any_server);
+                let to = if self.draw(0..=1) == 0 { Some(any_server) } else { None };
                 self.input(leader, Input::Transfer { id: 1, to });
             }
             _ if self.config.replicate => {
@@ -230,19 +229,18 @@ impl Cluster<'_> {
     }
 
     fn restart(&mut self, server: Server) {
-        let old = self.nodes.remove(&server).unwrap_or_default();
+        // Cancel its timers and syncs, and fail the calls that it has not answered.
+        let crashed = self.nodes.remove(&server).unwrap_or_default().io;
         self.queue.retain(|_, (at, event)| {
             *at != server || !matches!(event, Event::Input(_) | Event::Sync)
         });
-        for (from, req) in old.calls.into_values() {
-            self.fail(from, server, req);
+        for request in crashed.calls.values() {
+            self.fail(request.clone());
         }
-        let mut disk = old.disk;
-        let surviving_writes = self.draw(0..=old.unsynced.len() as u64) as usize;
-        for write in &old.unsynced[..surviving_writes] {
-            apply(&mut disk, write);
-        }
-        self.nodes.insert(server, QuizServer { disk: disk.clone(), ..QuizServer::default() });
+
+        let surviving_writes = self.draw(0..=crashed.unsynced().len() as u64) as usize;
+        let disk = crashed.disk_after_crash(surviving_writes);
+        self.nodes.insert(server, QuizServer { core: None, io: ServerIo::new(disk.clone()) });
         self.run_step(server, Step::Restart(server, self.config.clone(), disk));
     }
 
@@ -253,11 +251,14 @@ impl Cluster<'_> {
     fn run_step(&mut self, server: Server, step: Step) {
         let (core, mut effects) = step.run();
         sort_by_recipient(&mut effects);
+
+        // Sample the steps of each shape: give each a random rank, and keep the lowest ones.
         let rank = self.draw(0..=u64::from(u32::MAX));
         let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
         if self.steps.get(&shape).is_none_or(|(lowest_rank, _)| rank < *lowest_rank) {
             self.steps.insert(shape, (rank, step));
         }
+
         self.node(server).core = Some(core);
         for effect in effects {
             self.perform(server, effect);
@@ -267,8 +268,7 @@ impl Cluster<'_> {
     fn perform(&mut self, server: Server, effect: Effect) {
         match effect {
             Effect::Write(write) if self.config.durability == Durability::Real => {
-                self.node(server).unsynced.push(write);
-                self.node(server).release.wrote();
+                self.node(server).io.write(write);
                 self.schedule(1..=15, server, Event::Sync);
             }
             Effect::SetTimer(timer, range) => {
@@ -276,12 +276,13 @@ impl Cluster<'_> {
                 self.schedule(range, server, Event::Input(Input::Timer(timer)));
             }
             Effect::StopTimer(timer) => self.stop_timer(server, timer),
+            // The service takes a snapshot after one in three commands.
             Effect::Apply { index, .. } if self.takes_snapshots && self.draw(0..=2) == 0 => {
                 let data = b"abcdefghijkl"[..3 + index.min(7) as usize].to_vec();
                 self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
             }
             Effect::Send { .. } | Effect::Reply { .. } => {
-                if let Some(effect) = self.node(server).release.offer(effect) {
+                if let Some(effect) = self.node(server).io.release.offer(effect) {
                     self.send(server, effect);
                 }
             }
@@ -296,51 +297,47 @@ impl Cluster<'_> {
     }
 
     fn sync(&mut self, server: Server) {
-        let QuizServer { disk, unsynced, release, .. } = self.node(server);
-        if unsynced.is_empty() {
+        let io = &mut self.node(server).io;
+        if io.unsynced().is_empty() {
             return;
         }
-        for write in unsynced.drain(..) {
-            apply(disk, &write);
-        }
-        release.synced(release.last_write());
-        let written = Input::Written(durable(disk));
-        self.input(server, written);
-        while let Some(effect) = self.node(server).release.pop() {
+        let durable = io.sync(io.unsynced().len());
+        self.input(server, Input::Written(durable));
+        while let Some(effect) = self.node(server).io.release.pop() {
             self.send(server, effect);
         }
     }
 
     fn send(&mut self, from: Server, effect: Effect) {
-        match effect {
-            Effect::Send { to, req, .. } if self.is_lost(from, to) => self.fail(from, to, req),
-            Effect::Send { to, req, .. } => self.schedule(1..=20, to, Event::Request { from, req }),
-            Effect::Reply { call, rep } => {
-                let Some((to, req)) = self.node(from).calls.remove(&call) else { return };
-                let lost = self.is_lost(from, to);
-                let late = req.replicates() && self.draw(0..=9) == 0;
-                if lost || late {
-                    self.fail(to, from, req.clone());
-                }
-                if !lost {
-                    let delay = if late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
-                    self.schedule(
-                        delay,
-                        to,
-                        Event::Input(Input::Reply { from, req, rep: Some(rep), late }),
-                    );
-                }
-            }
-            _ => {}
+        let Some(packet) = self.node(from).io.packet(from, effect) else { return };
+        let to = packet.to;
+        let is_lost = self.is_lost(from, to);
+        // One in ten replies to replication messages arrives after its call has timed out.
+        let is_late = packet.message.is_reply()
+            && packet.message.request().replicates()
+            && self.draw(0..=9) == 0;
+        if is_lost || is_late {
+            self.fail(packet.clone());
+        }
+        if is_lost {
+            return;
+        }
+
+        let delay = if is_late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
+        if packet.message.is_reply() {
+            self.schedule(delay, to, Event::Input(packet.into_input(0, is_late)));
+        } else {
+            self.schedule(delay, to, Event::Request(packet));
         }
     }
 
-    /// Tells the caller that its call has failed.
-    fn fail(&mut self, caller: Server, from: Server, req: Req) {
-        let failure = Input::Reply { from, req, rep: None, late: false };
-        self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(failure));
+    /// Tells the caller, after the timeout, that the call of this message has failed.
+    fn fail(&mut self, packet: Packet<()>) {
+        let caller = packet.caller();
+        self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(packet.into_failure()));
     }
 
+    /// Decides whether a message is lost. Even between connected servers, one in twenty is.
     fn is_lost(&mut self, from: Server, to: Server) -> bool {
         !self.servers().contains(&to)
             || [Some(from), Some(to)].contains(&self.isolated)
@@ -352,6 +349,7 @@ impl Cluster<'_> {
         self.queue.insert((at, self.rng_state), (server, event));
     }
 
+    /// Returns a random number in the range.
     fn draw(&mut self, range: RangeInclusive<u64>) -> u64 {
         self.rng_state = hash(&self.rng_state);
         range.start()

@@ -1,7 +1,7 @@
 //! The servers of a row: cores that are stepped directly, their timers, and their messages.
 //!
-//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster without a trace can be forked,
-//! so rows share the steps that they have in common.
+//! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster
+//! without a trace can be forked, so rows share the steps that they have in common.
 
 use crate::endless::LastExchange;
 use crate::service::Service;
@@ -9,12 +9,13 @@ use crate::set::{Members, Set, position};
 use crate::trace::Trace;
 use labrpc::schema::Stamp;
 use raft::core::{
-    ChangeError, Config, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Rep, Req, Role,
+    ChangeError, Config, Durability, Durable, Effect, Index, Input, Ms, NotLeader, Req, Role,
     Saved, Server, State, Term, Timer,
 };
 use raft::isolated_core::{AnyCore, TestedCore};
-use raft::observe::{sent, synced};
+use raft::observe::synced;
 use raft::release::Release;
+use raft::stepping::{self, Message};
 use raft::{sanity, storage};
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::collections::VecDeque;
@@ -27,26 +28,8 @@ const CALL_TIMEOUT_MS: Ms = 100;
 /// The maximum number of messages at one instant. The reference solution needs a few hundred.
 const MAX_MESSAGES: u32 = 20_000;
 
-/// A message in flight: a request, or the reply to it.
-#[derive(Clone)]
-pub(crate) struct Packet {
-    pub(crate) from: Server,
-    pub(crate) to: Server,
-    pub(crate) req: Req,
-    pub(crate) rep: Option<Rep>,
-    /// Its `Send` record.
-    pub(crate) stamp: Option<Stamp>,
-}
-
-impl Packet {
-    pub(crate) fn is_among(&self, servers: Set) -> bool {
-        servers.contains(self.from) && servers.contains(self.to)
-    }
-
-    fn caller(&self) -> Server {
-        if self.rep.is_some() { self.to } else { self.from }
-    }
-}
+/// A message in flight, tagged with its `Send` record if there is a trace.
+pub(crate) type Packet = stepping::Packet<Option<Stamp>>;
 
 /// What a server has told its service.
 #[derive(Clone, Copy, Default)]
@@ -87,7 +70,16 @@ struct Node {
 struct PendingSync {
     durable: Durable,
     messages: Vec<Effect>,
-    request: Option<(Server, Req)>,
+    /// The request that the step handled, unless it has been answered.
+    request: Option<Packet>,
+}
+
+/// What happens when time passes.
+#[derive(Clone, Copy)]
+enum Timeout {
+    Timer(Server, Timer),
+    /// The oldest lost call is reported as failed.
+    LostCall,
 }
 
 /// What has happened before a row starts.
@@ -103,7 +95,8 @@ pub(crate) struct Past {
 #[derive(Clone, Default)]
 pub(crate) struct World {
     pub(crate) servers: Set,
-    pub(crate) first: Members,
+    /// The configuration that applies while a log contains none.
+    pub(crate) initial_members: Members,
     /// The servers that reach each other. Each of the others is alone.
     pub(crate) connected: Set,
     /// Whether RequestVote messages are lost even between connected servers.
@@ -163,7 +156,7 @@ impl Cluster {
         let mut world = World {
             servers,
             connected: servers,
-            first: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
+            initial_members: Members::new(Set::of(config.voters.iter().copied()), Set::default()),
             last_id: past.last_id,
             nodes: vec![Node::default(); servers.len() as usize],
             ..World::default()
@@ -248,7 +241,7 @@ impl Cluster {
 
     /// Returns the configuration in a server's log as of `index`.
     pub(crate) fn members_at(&self, server: Server, index: Index) -> Members {
-        Members::in_log(self.core(server).log(), index).unwrap_or(self.world.first)
+        Members::in_log(self.core(server).log(), index).unwrap_or(self.world.initial_members)
     }
 
     /// Returns the latest configuration in a server's log.
@@ -306,15 +299,7 @@ impl Cluster {
     /// Waits for the next timer or failed call, at most until `deadline`, and handles it. Returns
     /// `false` if there was none.
     pub(crate) fn tick(&mut self, deadline: Ms) -> Result<bool, Expectation> {
-        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, None));
-        for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
-            for (timer, at) in TIMERS.into_iter().zip(node.timers) {
-                if let Some(at) = at.filter(|at| next.is_none_or(|(earliest, _)| *at < earliest)) {
-                    next = Some((at, Some((server, timer))));
-                }
-            }
-        }
-        let next = next.filter(|(at, _)| *at <= deadline);
+        let next = self.next_timeout().filter(|(at, _)| *at <= deadline);
         let now = next.map_or(deadline, |(at, _)| at).max(self.world.now);
         if let Some(trace) = &self.trace {
             trace.wait(now - self.world.now);
@@ -323,10 +308,25 @@ impl Cluster {
 
         match next {
             None => return Ok(false),
-            Some((_, Some((server, timer)))) => self.fire(server, timer)?,
-            Some((_, None)) => self.fail_oldest_call()?,
+            Some((_, Timeout::Timer(server, timer))) => self.fire(server, timer)?,
+            Some((_, Timeout::LostCall)) => self.fail_oldest_call()?,
         }
         Ok(true)
+    }
+
+    /// Returns the earliest timeout and its time. In a tie, a lost call precedes the timers.
+    fn next_timeout(&self) -> Option<(Ms, Timeout)> {
+        let mut next = self.world.lost_calls.front().map(|(at, _)| (*at, Timeout::LostCall));
+        for (server, node) in self.world.servers.iter().zip(&self.world.nodes) {
+            for (timer, at) in TIMERS.into_iter().zip(node.timers) {
+                if let Some(at) = at
+                    && next.is_none_or(|(earliest, _)| at < earliest)
+                {
+                    next = Some((at, Timeout::Timer(server, timer)));
+                }
+            }
+        }
+        next
     }
 
     /// Reports all lost calls as failed, without waiting for their timeouts.
@@ -341,13 +341,12 @@ impl Cluster {
 
     /// Reports a call as failed.
     pub(crate) fn fail(&mut self, lost: Packet) -> ScenarioResult {
-        let caller = lost.caller();
-        let from = if caller == lost.from { lost.to } else { lost.from };
-        self.step(caller, Input::Reply { from, req: lost.req, rep: None, late: false }, None)
+        self.step(lost.caller(), lost.into_failure(), None)
     }
 
+    /// Loses a message. The call of a replication message fails after a timeout.
     pub(crate) fn lose(&mut self, packet: Packet) {
-        if packet.req.replicates() {
+        if packet.message.request().replicates() {
             self.world.lost_calls.push_back((self.world.now + CALL_TIMEOUT_MS, packet));
         }
     }
@@ -363,34 +362,35 @@ impl Cluster {
     }
 
     fn deliver_as(&mut self, packet: Packet, late: bool) -> ScenarioResult {
-        let is_lost_vote = self.world.loses_votes && matches!(packet.req, Req::Vote(_));
-        if is_lost_vote || !packet.is_among(self.world.connected) {
+        let is_lost_vote =
+            self.world.loses_votes && matches!(packet.message.request(), Req::Vote(_));
+        if is_lost_vote || !self.world.connected.has_ends_of(&packet) {
             self.lose(packet);
             return Ok(());
         }
-        self.world.burst.add(&packet.req);
-        // Only the end of an endless exchange is worth copying.
-        if self.world.burst.count > MAX_MESSAGES / 2 && packet.rep.is_some() {
+
+        // Detect an endless exchange. Its report needs the last reply, so copy the replies of a
+        // long burst.
+        self.world.burst.add(packet.message.request());
+        if self.world.burst.count > MAX_MESSAGES / 2 && packet.message.is_reply() {
             self.world.last_reply = Some(Box::new(packet.clone()));
         }
         if self.world.burst.count > MAX_MESSAGES {
             return Err(self.endless_exchange(&packet));
         }
-        let Packet { from, to, req, rep, stamp } = packet;
-        let input = match rep {
-            None => Input::Request { from, call: self.world.last_id, req },
-            Some(_) => Input::Reply { from, req, rep, late },
-        };
-        self.step(to, input, stamp)
+
+        let (to, stamp) = (packet.to, packet.tag);
+        self.step(to, packet.into_input(self.world.last_id, late), stamp)
     }
 
     fn endless_exchange(&self, packet: &Packet) -> Expectation {
-        let Packet { from, to, req, rep, .. } = self.world.last_reply.as_deref().unwrap_or(packet);
+        let packet = self.world.last_reply.as_deref().unwrap_or(packet);
+        let Packet { from, to, .. } = packet;
         let message = format!(
             "{to} and {from} were still exchanging messages after {MAX_MESSAGES} messages without \
              a timer or a request."
         );
-        let Some(rep) = rep else {
+        let Message::Reply(req, rep) = &packet.message else {
             let witnesses = self.witnesses(Set::of([*from, *to]));
             return unmet("§5.3", message, "The exchange should end.", witnesses);
         };
@@ -399,20 +399,23 @@ impl Cluster {
         unmet("§5.3", format!("{message} {}", last.description), last.expected, witnesses)
     }
 
+    /// Passes an input to a core, performs its effects, and checks its decisions.
     fn step(&mut self, me: Server, input: Input, cause: Option<Stamp>) -> ScenarioResult {
-        let before = (self.state(me), self.answers(me));
+        let (before, answers_before) = (self.state(me), self.answers(me));
         let mut effects = std::mem::take(&mut self.effects);
         let request = match &input {
-            Input::Request { from, req, .. } => Some((*from, req.clone())),
+            Input::Request { from, req, .. } => Some(Packet::request(*from, me, req.clone())),
             _ => None,
         };
-        let (servers, id) = (self.world.servers, self.world.last_id);
+
+        // Step the core. It may reply only to the request of this step, whose number is `last_id`.
+        let (servers, last_id) = (self.world.servers, self.world.last_id);
+        let request_of = |call| match &request {
+            Some(request) if call == last_id => Some(request.message.request()),
+            _ => None,
+        };
         let check = |effects: &[Effect]| {
-            let request_of = |call| request.as_ref().filter(|_| call == id).map(|(_, req)| req);
-            if let Err(problem) = sanity::check(me, effects, |to| servers.contains(to), request_of)
-            {
-                panic!("the core of {me} returned invalid output: {problem}");
-            }
+            sanity::assert_valid(me, effects, |to| servers.contains(to), request_of);
         };
         match &mut self.trace {
             Some(trace) => trace.step(me, &input, cause, &mut effects, &check),
@@ -422,17 +425,22 @@ impl Cluster {
             }
         }
 
+        // Perform the effects. A slow disk queues their sync, and any other completes it at once.
         let sync = self.perform(me, &mut effects, request);
         self.effects = effects;
-        let Some(sync) = sync else { return self.check_step(me, before) };
-        if let Some(syncs) = &mut self.world.nodes[position(me)].syncs {
-            syncs.push_back(sync);
-            return self.check_step(me, before);
+        let mut written = None;
+        if let Some(sync) = sync {
+            match &mut self.world.nodes[position(me)].syncs {
+                Some(queue) => queue.push_back(sync),
+                None => written = Some(self.release(me, sync)),
+            }
         }
 
-        let durable = self.release(me, sync);
-        self.check_step(me, before)?;
-        self.step(me, Input::Written(durable), None)
+        self.check_step(me, before, answers_before)?;
+        match written {
+            Some(durable) => self.step(me, Input::Written(durable), None),
+            None => Ok(()),
+        }
     }
 
     /// Makes a server's syncs wait for [`Cluster::complete_sync`].
@@ -473,10 +481,10 @@ impl Cluster {
         &mut self,
         me: Server,
         effects: &mut Vec<Effect>,
-        mut request: Option<(Server, Req)>,
+        mut request: Option<Packet>,
     ) -> Option<PendingSync> {
+        // If earlier steps still wait for a sync, start with a write that stands for theirs.
         let mut release = Release::default();
-        // Messages also wait for the writes of earlier steps.
         if self.world.nodes[position(me)].syncs.as_ref().is_some_and(|syncs| !syncs.is_empty()) {
             release.wrote();
         }
@@ -519,6 +527,7 @@ impl Cluster {
             }
         }
 
+        // Collect the messages that are held back. They are sent when the sync completes.
         let has_written = release.last_write() != inherited;
         release.synced(release.last_write());
         let messages = Vec::from_iter(std::iter::from_fn(|| release.pop()));
@@ -528,19 +537,13 @@ impl Cluster {
         Some(PendingSync { durable: storage::durable(self.disk(me)), messages, request })
     }
 
-    fn send(&mut self, from: Server, effect: Effect, request: &mut Option<(Server, Req)>) {
-        let stamp = self.trace.as_ref().and_then(|trace| {
-            let event = sent(from, &effect, request.as_ref().map(|(to, req)| (*to, req)))?;
-            Some(trace.record(from, event))
-        });
-        let (to, req, rep) = match effect {
-            Effect::Send { to, req, .. } => (to, req, None),
-            Effect::Reply { rep, .. } => {
-                let Some((to, req)) = request.take() else { return };
-                (to, req, Some(rep))
-            }
-            _ => return,
+    fn send(&mut self, from: Server, effect: Effect, request: &mut Option<Packet>) {
+        let Some(mut packet) = Packet::from_effect(from, effect, |_| request.take()) else {
+            return;
         };
-        self.world.packets.push_back(Packet { from, to, req, rep, stamp });
+        if let Some(trace) = &self.trace {
+            packet.tag = Some(trace.record(from, packet.send_event()));
+        }
+        self.world.packets.push_back(packet);
     }
 }

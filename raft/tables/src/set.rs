@@ -1,6 +1,7 @@
 //! Small sets of servers, and configurations made of them.
 
 use raft::core::{Index, Log, Membership, Server};
+use raft::stepping::Packet;
 use scenario::list;
 use std::fmt;
 use std::ops::{BitAnd, BitOr, Sub};
@@ -27,6 +28,11 @@ impl Set {
 
     pub(crate) fn contains(self, server: Server) -> bool {
         self.0 & bit(server) != 0
+    }
+
+    /// Returns whether the set contains both the sender and the receiver of a message.
+    pub(crate) fn has_ends_of<T>(self, packet: &Packet<T>) -> bool {
+        self.contains(packet.from) && self.contains(packet.to)
     }
 
     pub(crate) fn len(self) -> u32 {
@@ -153,10 +159,14 @@ impl fmt::Display for Members {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let voter = if self.is_joint() { "new voter" } else { "voter" };
         let sets = [("old voter", self.outgoing), (voter, self.voters), ("learner", self.learners)];
-        let describe = |(role, set): (&str, Set)| {
-            (!set.is_empty())
-                .then(|| format!("{role}{} {set}", if set.len() > 1 { "s" } else { "" }))
-        };
-        write!(out, "({})", Vec::from_iter(sets.into_iter().filter_map(describe)).join("; "))
+        let mut parts = Vec::new();
+        for (role, set) in sets {
+            match set.len() {
+                0 => {}
+                1 => parts.push(format!("{role} {set}")),
+                _ => parts.push(format!("{role}s {set}")),
+            }
+        }
+        write!(out, "({})", parts.join("; "))
     }
 }

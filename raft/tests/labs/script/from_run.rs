@@ -4,7 +4,7 @@
 //! position among those in flight. Messages that never arrived are dropped, unless an identical one
 //! may still arrive or their call times out later.
 
-use super::message::{Message, Topic};
+use super::message::{Message, message_name};
 use super::required_copies::RequiredCopies;
 use super::step::Script;
 use super::words::timer_word;
@@ -16,6 +16,7 @@ use anyhow::bail;
 use labrpc::encode;
 use raft::core::{Config, Durability, Input, Saved, Server};
 use raft::storage;
+use scenario::ScenarioResult;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -45,50 +46,29 @@ pub(crate) fn from_run(
     if first.is_some_and(|saved| *saved != Saved::default()) {
         bail!("{name} starts with data on its disks, which a script cannot express yet");
     }
+
     let head = preamble(servers, config);
     let script = Script::parse(&head)?;
-    let mut setup = Setup::new(name, servers as u8);
-    (setup.replicate, setup.durability) = (config.replicate, config.durability);
-    (setup.max_entries, setup.max_chunk, setup.membership_can_change) =
-        (config.max_entries, config.max_chunk, config.members);
-    setup.voters = config.voters.len() as u8;
+    let setup = Setup {
+        replicate: config.replicate,
+        durability: config.durability,
+        max_entries: config.max_entries,
+        max_chunk: config.max_chunk,
+        membership_can_change: config.members,
+        voters: config.voters.len() as u8,
+        ..Setup::new(name, servers as u8)
+    };
+
+    // The lines are shared, because a rule violation ends the simulation at any point.
     let lines: Rc<RefCell<Vec<String>>> = Rc::default();
-    let durability = config.durability;
-    let shared_lines = lines.clone();
+    let writer = ScriptWriter { head: head.clone(), lines: lines.clone() };
     let recording = recording.to_vec();
-    let header = head.clone();
     let config = setup.config();
     simulate_without_servers(0, setup, move |sim, _| async move {
         let mut world = World::new(sim, &script, config, "the run").await;
-        let mut builder = ScriptBuilder::new(&recording, durability);
-        for (index, (input, _)) in recording.iter().enumerate() {
-            builder.position = index;
-            if builder.is_lost(&world, input) {
-                shared_lines.borrow_mut().insert(
-                    0,
-                    format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len()),
-                );
-                break;
-            }
-            for line in [builder.line(&world, input), None] {
-                // A crash is added after everything the server did before crashing.
-                let Some(line) = line.or_else(|| builder.crash(&world, index)) else { continue };
-                shared_lines.borrow_mut().push(line.clone());
-                // The script language supports everything that this module writes.
-                let parsed = Script::parse(&format!("{header}{line}\n"))
-                    .unwrap_or_else(|error| panic!("{error}"));
-                world.sim.sleep(Duration::from_millis(1)).await;
-                for step in &parsed.steps {
-                    world.play(&step.text, &step.step).await?;
-                }
-            }
-            shared_lines.borrow_mut().extend(builder.drop_lost(&mut world));
-            if shared_lines.borrow().len() > MAX_STEPS {
-                break;
-            }
-        }
-        Ok(())
+        writer.write(&mut world, &recording).await
     });
+
     let lines = lines.take();
     if lines.len() > MAX_STEPS {
         bail!(
@@ -97,6 +77,53 @@ pub(crate) fn from_run(
         );
     }
     Ok(format!("{head}{}\n", lines.join("\n")))
+}
+
+/// Writes the steps of a script, and plays each one.
+struct ScriptWriter {
+    /// The lines before the first step.
+    head: String,
+    lines: Rc<RefCell<Vec<String>>>,
+}
+
+impl ScriptWriter {
+    async fn write(&self, world: &mut World, recording: &[RecordedStep]) -> ScenarioResult {
+        let mut builder = ScriptBuilder::new(recording, world.config.durability);
+        for (index, (input, _)) in recording.iter().enumerate() {
+            builder.position = index;
+            if builder.is_lost(world, input) {
+                let note = format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len());
+                self.lines.borrow_mut().insert(0, note);
+                break;
+            }
+
+            if let Some(line) = builder.line(world, input) {
+                self.add(world, line).await?;
+            }
+            // A crash is added after everything the server did before crashing.
+            if let Some(line) = builder.crash(world, index) {
+                self.add(world, line).await?;
+            }
+
+            self.lines.borrow_mut().extend(builder.drop_lost(world));
+            if self.lines.borrow().len() > MAX_STEPS {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn add(&self, world: &mut World, line: String) -> ScenarioResult {
+        self.lines.borrow_mut().push(line.clone());
+        // The script language supports everything that this module writes.
+        let parsed = Script::parse(&format!("{}{line}\n", self.head));
+        let parsed = parsed.unwrap_or_else(|error| panic!("{error}"));
+        world.sim.sleep(Duration::from_millis(1)).await;
+        for step in &parsed.steps {
+            world.play(&step.text, &step.step).await?;
+        }
+        Ok(())
+    }
 }
 
 fn preamble(servers: usize, config: &Config) -> String {
@@ -119,7 +146,11 @@ fn preamble(servers: usize, config: &Config) -> String {
 /// interchangeable.
 pub(super) type MessageKey = (Server, Server, Vec<u8>);
 
-pub(super) fn key(from: Server, to: Server, message: &Message) -> MessageKey {
+pub(super) fn key_of(packet: &Packet) -> MessageKey {
+    key(packet.from, packet.to, &packet.message)
+}
+
+fn key(from: Server, to: Server, message: &Message) -> MessageKey {
     let bytes = match message {
         Message::Request(req) => encode(&(req, None::<u8>)),
         Message::Reply(req, rep) => encode(&(req, Some(rep))),
@@ -150,20 +181,16 @@ fn failed_request(me: Server, input: &Input) -> Option<MessageKey> {
 
 /// Returns the request that a message belongs to.
 fn call_of(packet: &Packet) -> MessageKey {
-    let (caller, peer) = match packet.message {
-        Message::Request(_) => (packet.from, packet.to),
-        Message::Reply(..) => (packet.to, packet.from),
-    };
-    key(caller, peer, &Message::Request(packet.message.request().clone()))
+    key(packet.caller(), packet.callee(), &Message::Request(packet.message.request().clone()))
 }
 
 /// Returns how many identical messages are in flight.
 fn count_in_flight(world: &World, expected_key: &MessageKey) -> usize {
-    let has_same_key =
-        |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
+    let has_same_key = |packet: &&Packet| key_of(packet) == *expected_key;
     world.packets.iter().filter(has_same_key).count()
 }
 
+/// Chooses the lines for the events of a run.
 struct ScriptBuilder {
     /// The position of the current event.
     position: usize,
@@ -211,18 +238,17 @@ impl ScriptBuilder {
     fn is_lost(&self, world: &World, input: &RecordedInput) -> bool {
         let RecordedInput::Input(me, input) = input else { return false };
         arriving_message(*me, input).is_some_and(|expected_key| {
-            !world
-                .packets
-                .iter()
-                .any(|packet| key(packet.from, packet.to, &packet.message) == expected_key)
+            !world.packets.iter().any(|packet| key_of(packet) == expected_key)
         })
     }
 
     /// Returns the line for an input. All servers are started at the beginning of a script.
     fn line(&mut self, world: &World, input: &RecordedInput) -> Option<String> {
         match input {
-            RecordedInput::Start(me, _) if self.started.insert(*me) => None,
-            RecordedInput::Start(me, _) => Some(format!("restart {me}")),
+            RecordedInput::Start(me, _) => {
+                let is_first_start = self.started.insert(*me);
+                if is_first_start { None } else { Some(format!("restart {me}")) }
+            }
             RecordedInput::Input(me, input) => Some(self.input(world, *me, input)),
         }
     }
@@ -233,34 +259,35 @@ impl ScriptBuilder {
         Some(format!("crash {me} keep={}", surviving_writes(world, me, &saved)))
     }
 
+    /// Returns the line that passes an input to a server, or a `given` line if there is no other.
     fn input(&mut self, world: &World, me: Server, input: &Input) -> String {
         let packet = |expected_key: &MessageKey, late: bool| {
-            let has_same_key = |packet: &&Packet| {
-                key(packet.from, packet.to, &packet.message) == *expected_key && packet.late == late
-            };
+            let has_same_key =
+                |packet: &&Packet| key_of(packet) == *expected_key && packet.tag.late == late;
             world.packets.iter().find(has_same_key)
         };
         let description = match input {
             Input::Request { .. } | Input::Reply { rep: Some(_), .. } => {
                 let key = arriving_message(me, input).expect("the input is a message");
                 let late = matches!(input, Input::Reply { late: true, .. });
-                let verb = if self.required_copies.count_after(self.position, &key) + 1
-                    > count_in_flight(world, &key)
-                {
-                    "repeat"
-                } else {
-                    "deliver"
-                };
+                // Keep the message in flight if later arrivals need all its copies.
+                let needed_later = self.required_copies.count_after(self.position, &key);
+                let verb =
+                    if needed_later >= count_in_flight(world, &key) { "repeat" } else { "deliver" };
                 let matching = packet(&key, late).or_else(|| packet(&key, !late));
-                matching.map(|packet| format!("{verb} {}", message_name(world, packet)))
+                matching.map(|packet| format!("{verb} {}", message_name(&world.packets, packet)))
             }
             // The message may be either the request or the reply.
             Input::Reply { rep: None, .. } => {
                 let call = failed_request(me, input).expect("the input is a failed call");
                 self.pending_failures.entry(call.clone()).and_modify(|left| *left -= 1);
-                let mut call_packets =
-                    world.packets.iter().filter(|packet| !packet.late && call_of(packet) == call);
-                call_packets.next().map(|packet| format!("fail {}", message_name(world, packet)))
+                let mut call_packets = world
+                    .packets
+                    .iter()
+                    .filter(|packet| !packet.tag.late && call_of(packet) == call);
+                call_packets
+                    .next()
+                    .map(|packet| format!("fail {}", message_name(&world.packets, packet)))
             }
             Input::Timer(timer) => Some(format!("timeout {me} {}", timer_word(*timer))),
             Input::Propose { command, .. } => {
@@ -271,8 +298,8 @@ impl ScriptBuilder {
             }
             Input::Joined { server } => Some(format!("joined {me} {server}")),
             Input::Written(durable) => world.real.get(&me).and_then(|real| {
-                let (writes, total_writes) = real.writes_until(durable)?;
-                Some(if writes == total_writes {
+                let writes = real.writes_until(durable)?;
+                Some(if writes == real.unsynced() {
                     format!("sync {me}")
                 } else {
                     format!("sync {me} writes={writes}")
@@ -293,12 +320,12 @@ impl ScriptBuilder {
         let mut lines = Vec::new();
         let mut index = 0;
         while let Some(packet) = world.packets.get(index) {
-            let key = key(packet.from, packet.to, &packet.message);
+            let key = key_of(packet);
             let call = call_of(packet);
             let must_fail = self.pending_failures.get(&call).is_some_and(|left| *left > 0);
             let has_late_packet =
-                || world.packets.iter().any(|other| other.late && call_of(other) == call);
-            let is_awaited = if !packet.late && (must_fail || has_late_packet()) {
+                || world.packets.iter().any(|other| other.tag.late && call_of(other) == call);
+            let is_awaited = if !packet.tag.late && (must_fail || has_late_packet()) {
                 must_fail || self.required_copies.arrives_after(self.position, &key)
             } else {
                 count_in_flight(world, &key)
@@ -307,30 +334,12 @@ impl ScriptBuilder {
             if is_awaited {
                 index += 1;
             } else {
-                lines.push(format!("drop {}", message_name(world, packet)));
+                lines.push(format!("drop {}", message_name(&world.packets, packet)));
                 world.packets.remove(index);
             }
         }
         lines
     }
-}
-
-/// Returns a message's name in scripts.
-pub(super) fn message_name(world: &World, packet: &Packet) -> String {
-    let topic = Topic::from_request(packet.message.request());
-    let has_same_key = |other: &&Packet| {
-        (other.from, other.to) == (packet.from, packet.to)
-            && Topic::from_request(other.message.request()) == topic
-    };
-    let earlier_count = world
-        .packets
-        .iter()
-        .take_while(|other| !std::ptr::eq(*other, packet))
-        .filter(has_same_key)
-        .count();
-    let ordinal =
-        if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
-    format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
 
 /// Returns the bytes as text if a script can express them, that is, if they are words separated by
@@ -350,9 +359,9 @@ fn stored_data(saved: &Saved) -> impl PartialEq + '_ {
 /// Returns how many unsynced writes survived a crash.
 fn surviving_writes(world: &World, me: Server, saved: &Saved) -> usize {
     let Some(real) = world.real.get(&me) else { return 0 };
-    let mut disk = real.disk.clone();
+    let mut disk = real.io.disk.clone();
     let mut surviving_count = 0;
-    for (number, write) in (1..).zip(real.pending_writes()) {
+    for (number, write) in (1..).zip(real.io.unsynced()) {
         storage::apply(&mut disk, write);
         if stored_data(&disk) == stored_data(saved) {
             surviving_count = number;

@@ -17,7 +17,7 @@ impl World {
     /// Delivers everything currently in flight on a link, but not the messages sent in response.
     pub(super) fn deliver_all(&mut self, link: &Selector) {
         let now = std::mem::take(&mut self.packets);
-        let (matching, rest) = now.into_iter().partition(|packet| packet.matches(link));
+        let (matching, rest) = now.into_iter().partition(|packet| link.matches(packet));
         self.packets = rest;
         for packet in matching {
             self.deliver(packet);
@@ -44,22 +44,18 @@ impl World {
         reason: &str,
     ) -> ScenarioResult {
         let is_involved = |packet: &Packet| {
-            !packet.late && [(first, second), (second, first)].contains(&(packet.from, packet.to))
+            !packet.tag.late
+                && [(first, second), (second, first)].contains(&(packet.from, packet.to))
         };
         let mismatch = |world: &World| {
             let (server, expected) = until?;
             world.mismatch(*server, expected).map(|mismatch| (*server, mismatch))
         };
         self.deliver_until(is_involved, |world| until.is_some() && mismatch(world).is_none())?;
-        match mismatch(self) {
-            Some((server, mismatch)) => Err(self.stalled_exchange(
-                server,
-                if server == first { second } else { first },
-                mismatch,
-                reason,
-            )),
-            None => Ok(()),
-        }
+
+        let Some((server, mismatch)) = mismatch(self) else { return Ok(()) };
+        let other = if server == first { second } else { first };
+        Err(self.stalled_exchange(server, other, mismatch, reason))
     }
 
     /// Creates the failure for a server that still does not meet the expectation when no more
@@ -94,9 +90,13 @@ impl World {
             };
             let next =
                 self.packets.iter().position(|packet| is_match(packet) && is_arrival(packet));
-            let Some(next) = next.filter(|_| !is_done(self)) else { return Ok(()) };
+            let Some(next) = next else { return Ok(()) };
+            if is_done(self) {
+                return Ok(());
+            }
+
             let packet = self.packets.remove(next);
-            if matches!(packet.message, Message::Reply(..)) {
+            if packet.message.is_reply() {
                 last_reply = Some(packet.clone());
             }
             self.deliver(packet);

@@ -1,6 +1,6 @@
 //! Plays a script: cores run only when a script line requires it.
 
-use super::message::{Message, Topic};
+use super::message::Message;
 use super::moment::Moment;
 use super::real::RealServer;
 use super::scripted_leader::StalledTransfer;
@@ -10,11 +10,13 @@ use super::traffic::MAX_DELIVERIES;
 use super::words::{role_name, timer_word};
 use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
+use labrpc::Recorder;
 use labrpc::schema::Stamp;
 use labrpc_sim::{Options, Sim};
 use raft::core::{
     Call, Config, Durability, Hard, Input, Rep, Req, Role, Saved, Server, Timer, UnsafeMode,
 };
+use raft::stepping;
 use raft_explore::properties::{PropertyMonitor, View};
 use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,23 +119,24 @@ pub(super) struct World {
 }
 
 /// A message in flight.
-#[derive(Clone)]
-pub(super) struct Packet {
-    pub(super) from: Server,
-    pub(super) to: Server,
+pub(super) type Packet = stepping::Packet<Tag>;
+
+/// What a script tracks about a message.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Tag {
+    /// The trace record of the message.
     pub(super) stamp: Option<Stamp>,
     /// The trace record of the request: the message itself, or the request that it replies to.
     pub(super) call: Option<Stamp>,
-    pub(super) message: Message,
     /// Whether the call has timed out.
     pub(super) late: bool,
 }
 
-impl Packet {
-    pub(super) fn matches(&self, link: &Selector) -> bool {
-        let topic = Topic::from_request(self.message.request());
-        (self.from, self.to) == (link.from, link.to)
-            && link.topic.is_none_or(|expected_topic| expected_topic.includes(topic))
+/// Records in the trace that a message is sent, and tags the message with that record.
+pub(super) fn record_send(packet: &mut Packet, recorder: &Recorder) {
+    packet.tag.stamp = Some(recorder.record(packet.send_event(), None, None));
+    if !packet.message.is_reply() {
+        packet.tag.call = packet.tag.stamp;
     }
 }
 
@@ -144,29 +147,27 @@ impl World {
         config: Config,
         source: &'static str,
     ) -> World {
-        let (real, scripted, packets, cuts, disks) = Default::default();
-        let servers = script.servers.clone();
         let monitor = script.invariants.then(|| {
             PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some())
         });
-        let mode = script.mode;
         let mut world = World {
             sim,
             source,
             config,
-            real,
-            scripted,
-            servers,
-            packets,
-            cuts,
+            real: BTreeMap::new(),
+            scripted: BTreeMap::new(),
+            servers: script.servers.clone(),
+            packets: Vec::new(),
+            cuts: BTreeSet::new(),
             stalled_transfer: None,
             next_call: 0,
             monitor,
-            mode,
+            mode: script.mode,
             autosync: script.autosync,
             skip_redundant: script.skip_redundant,
-            disks,
+            disks: BTreeMap::new(),
         };
+
         for &server in &script.servers {
             let saved = script.disks.get(&server).cloned();
             if script.real.contains(&server) {
@@ -183,8 +184,11 @@ impl World {
     /// In a script with `autosync`, makes all writes durable, including those that a sync causes.
     /// Returns whether there were any.
     async fn sync_automatically(&mut self) -> bool {
+        if !self.autosync {
+            return false;
+        }
         let mut has_synced = false;
-        for real in self.real.values_mut().filter(|_| self.autosync) {
+        for real in self.real.values_mut() {
             for _ in 0..MAX_SYNCS {
                 has_synced |= real.unsynced() > 0;
                 real.sync(None, &mut self.packets).await;
@@ -216,7 +220,7 @@ impl World {
             Step::Cut(links) => self.set_cut(*links, true),
             Step::Heal(links) => self.set_cut(*links, false),
             Step::DeliverAll(link) => self.deliver_all(link),
-            Step::DropAll(link) => self.packets.retain(|packet| !packet.matches(link)),
+            Step::DropAll(link) => self.packets.retain(|packet| !link.matches(packet)),
             Step::Settle(servers) => self.settle_with_syncs(servers).await?,
             Step::Elect(candidate, others) => self.elect(*candidate, others).await?,
             Step::Change(leader, members) => self.change(*leader, members)?,
@@ -245,7 +249,7 @@ impl World {
                 self.expect_server(*server, expected, reason)?
             }
             Step::ExpectAnswer { link, granted, term, reason } => {
-                self.expect_answer(text, link, (*granted, *term), reason)?;
+                self.expect_answer(text, link, *granted, *term, reason)?;
             }
             Step::ExpectRequest { link, last, reason } => {
                 self.expect_request(text, link, *last, reason)?
@@ -283,7 +287,11 @@ impl World {
     ) -> ScenarioResult {
         let mut result = self.exchange(between, until, reason);
         for _ in 0..MAX_DELIVERIES {
-            if until.is_some() && result.is_ok() || !self.sync_automatically().await {
+            if until.is_some() && result.is_ok() {
+                break;
+            }
+            let has_synced = self.sync_automatically().await;
+            if !has_synced {
                 break;
             }
             result = self.exchange(between, until, reason);
@@ -360,47 +368,34 @@ impl World {
             return;
         }
         let Some(real) = self.real.get_mut(&packet.to) else {
-            let scripted =
-                self.scripted.get_mut(&packet.to).filter(|_| packet.message.is_replication());
-            self.packets
-                .extend(scripted.and_then(|scripted| scripted.answer(&packet, false, None)));
+            if let Some(scripted) = self.scripted.get_mut(&packet.to)
+                && packet.message.is_replication()
+            {
+                self.packets.extend(scripted.answer(packet, false, None));
+            }
             return;
         };
-        match packet.message.clone() {
-            Message::Request(req) => {
-                let call = self.next_call;
-                self.next_call += 1;
-                real.handle_request(call, &packet, req, &mut self.packets);
-            }
-            Message::Reply(req, rep) => {
-                real.finish_call(packet.call);
-                let reply =
-                    Input::Reply { from: packet.from, req, rep: Some(rep), late: packet.late };
-                real.step(reply, packet.stamp, &mut self.packets);
-            }
+        let call = self.next_call;
+        if !packet.message.is_reply() {
+            self.next_call += 1;
         }
+        real.receive(packet, call, &mut self.packets);
     }
 
-    /// Fails the call that this message belongs to, as seen by the caller.
-    fn fail(&mut self, packet: usize) {
-        let packet = &mut self.packets[packet];
-        packet.late = true;
-        let (caller, peer) = match packet.message {
-            Message::Request(_) => (packet.from, packet.to),
-            Message::Reply(..) => (packet.to, packet.from),
-        };
-        let call = packet.call;
-        let req = packet.message.request().clone();
-        if let Some(real) = self.real.get_mut(&caller) {
-            real.finish_call(call);
+    /// Fails the call of the message at this position, as seen by the caller.
+    fn fail(&mut self, position: usize) {
+        self.packets[position].tag.late = true;
+        let packet = self.packets[position].clone();
+        if let Some(real) = self.real.get_mut(&packet.caller()) {
+            real.finish_call(packet.tag.call);
+            real.step(packet.into_failure(), None, &mut self.packets);
         }
-        self.step(caller, Input::Reply { from: peer, req, rep: None, late: false }, None);
     }
 
     /// Fails the calls of these messages, but not of those that are sent in response.
     fn fail_all(&mut self, link: &Selector) {
         for position in 0..self.packets.len() {
-            if self.packets[position].matches(link) && !self.packets[position].late {
+            if link.matches(&self.packets[position]) && !self.packets[position].tag.late {
                 self.fail(position);
             }
         }
@@ -409,7 +404,7 @@ impl World {
     /// Returns the newest such reply in flight, and the request that it answers.
     pub(super) fn last_reply(&self, link: &Selector) -> Option<(&Req, &Rep)> {
         self.packets.iter().rev().find_map(|packet| match &packet.message {
-            Message::Reply(req, rep) if packet.matches(link) => Some((req, rep)),
+            Message::Reply(req, rep) if link.matches(packet) => Some((req, rep)),
             _ => None,
         })
     }
@@ -417,7 +412,7 @@ impl World {
     fn check_properties(&mut self) -> ScenarioResult {
         let Some(monitor) = &mut self.monitor else { return Ok(()) };
         let to_view = |(server, real): (&Server, &RealServer)| {
-            (*server, View::from_core(&*real.core, &real.disk, &self.config))
+            (*server, View::from_core(&*real.core, &real.io.disk, &self.config))
         };
         let Err((server, violation)) = monitor.update(self.real.iter().map(to_view).collect())
         else {
@@ -431,7 +426,7 @@ impl World {
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
         let mut matching =
-            self.packets.iter().enumerate().filter(|(_, packet)| packet.matches(link));
+            self.packets.iter().enumerate().filter(|(_, packet)| link.matches(packet));
         let matching = matching.nth(link.position).map(|(number, _)| number);
         matching.ok_or_else(|| self.no_such_message(text, link.from, link.to))
     }
