@@ -83,9 +83,10 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
         [&Row { scenario: scenario.clone(), runs: vec![run] }],
     );
 
-    // Summarize the failures of the current build, including this run if it has failed.
+    // Summarize the failures of the current build, including this run if it has failed. With a
+    // core that is another program, a result has the time at which it was recorded.
     let failures = last_failures(&directory, suite, &scenario.part);
-    let current = failures.iter().filter(|last| last.result.built_ms == built_ms);
+    let current = failures.iter().filter(|last| last.result.built_ms >= built_ms);
     let runs = current.filter_map(|last| last.run.as_ref()).collect();
     let summary = results::summary(&workspace.root, runs);
     if has_passed && !summary.is_empty() {

@@ -41,7 +41,7 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
             "--trace-file" => trace = Some(value),
             "--moments-after" => match value.parse() {
                 Ok(step_count) => moment::report_after(step_count),
-                Err(_) => bail!("unknown option {option}"),
+                Err(_) => bail!("invalid value for {option}: `{value}` is not a number"),
             },
             _ => bail!("unknown option {option}"),
         }

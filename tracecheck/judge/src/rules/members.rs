@@ -177,10 +177,10 @@ fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
 
     // The commit depends on the change if it includes the change, or if the old voters were too
     // few. The latter is not checked with real disks, whose contents a trace may not show.
-    let depends_on_change = index >= new.index
+    let needs_new_members = index >= new.index
         || (!cx.real_disks
             && old.configuration.shortfall(&cx.holders(term, index, record.at)).is_some());
-    if !depends_on_change {
+    if !needs_new_members {
         return None;
     }
 
