@@ -77,16 +77,15 @@ fn record(workspace: &Workspace, suite: &Suite, run: RunLine) {
         eprintln!("\nTo update the other results of {part}:\n  cargo labs run {part}{option}");
     }
 
-    results::record(
+    results::record_at(
         &directory,
-        &suite.binary,
+        built_ms,
         [&Row { scenario: scenario.clone(), runs: vec![run] }],
     );
 
-    // Summarize the failures of the current build, including this run if it has failed. With a
-    // core that is another program, a result has the time at which it was recorded.
+    // Summarize the failures of the current build, including this run if it has failed.
     let failures = last_failures(&directory, suite, &scenario.part);
-    let current = failures.iter().filter(|last| last.result.built_ms >= built_ms);
+    let current = failures.iter().filter(|last| last.result.built_ms == built_ms);
     let runs = current.filter_map(|last| last.run.as_ref()).collect();
     let summary = results::summary(&workspace.root, runs);
     if has_passed && !summary.is_empty() {

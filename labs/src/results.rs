@@ -13,7 +13,15 @@ pub(crate) fn record<'a>(
     program: &Binary,
     rows: impl IntoIterator<Item = &'a Row>,
 ) {
-    let built_ms = tested_ms(program.path());
+    record_at(directory, tested_ms(program.path()), rows);
+}
+
+/// Like [`record`], for runs that reflect the edits up to `built_ms`.
+pub(crate) fn record_at<'a>(
+    directory: &Path,
+    built_ms: u64,
+    rows: impl IntoIterator<Item = &'a Row>,
+) {
     for row in rows {
         let scenario = &row.scenario;
         let seeds: Vec<u64> = row.runs.iter().map(|run| run.seed).collect();

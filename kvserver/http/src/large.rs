@@ -132,7 +132,7 @@ fn chunks(mut texts: Texts) -> impl Stream<Item = io::Result<Bytes>> {
 /// takes a task, because a body is not polled until its client reads.
 fn unless_stalled(texts: Texts, permit: OwnedSemaphorePermit, timeout: Duration) -> Chunks {
     let (sender, mut receiver) = mpsc::channel(1);
-    let task = tokio::spawn(send_chunks(texts, sender, permit, timeout));
+    let task = tokio::spawn(stream_chunks(texts, sender, permit, timeout));
 
     // After the last chunk, yield the task's error if it has failed or panicked.
     let error = stream::once(task).filter_map(async |ended| match ended {
@@ -144,7 +144,7 @@ fn unless_stalled(texts: Texts, permit: OwnedSemaphorePermit, timeout: Duration)
 }
 
 /// Sends each chunk once the client is ready for it, and holds `permit` until the end.
-async fn send_chunks(
+async fn stream_chunks(
     texts: Texts,
     sender: mpsc::Sender<io::Result<Bytes>>,
     permit: OwnedSemaphorePermit,
