@@ -500,6 +500,8 @@ impl Members {
                 continue;
             }
 
+            // Forget removed servers, whose counts would otherwise hide those of absent voters.
+            failures.retain(|server, _| members.is_voter(*server));
             for voter in members.voters() {
                 if self.is_responsive(*voter) {
                     failures.remove(voter);

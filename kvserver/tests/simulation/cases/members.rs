@@ -9,7 +9,7 @@ use kvclient::protocol::Server;
 use labrpc::context;
 use scenario::Scenario;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) const CASES: &[Scenario] = &[
     case!(3, a_server_that_lost_its_disk_is_replaced_by_a_new_one),
@@ -20,6 +20,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, only_one_server_at_a_time_is_permitted_to_stop),
     case!(3, a_wrong_address_of_a_new_server_is_discarded),
     case!(3, an_open_connection_does_not_confirm_a_wrong_address),
+    case!(5, a_removed_server_does_not_delay_the_removal_of_the_next_absent_one),
     case!(3, a_leader_with_a_full_disk_transfers_leadership),
     case!(3, several_servers_can_join_at_the_same_time),
     case!(3, a_new_server_joins_after_losing_power_at_each_of_its_writes),
@@ -207,6 +208,30 @@ async fn an_open_connection_does_not_confirm_a_wrong_address(servers: &Servers) 
     servers.reboot(4, |_| {}).await;
     servers.put("k").await;
     servers.wait_for_key(4, "k").await;
+}
+
+/// Makes this server the leader. Retries, because an election may be in progress.
+async fn transfer_leadership(servers: &Servers, to: u8) {
+    let to = Server(to);
+    while servers.request(async |node| node.transfer(context(), Some(to)).await).await != Ok(to) {
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+async fn a_removed_server_does_not_delay_the_removal_of_the_next_absent_one(servers: &Servers) {
+    servers.start_all(|settings| settings.size = Some(5)).await;
+    transfer_leadership(servers, 1).await;
+    // s5 stays down for much longer than s4 before their replacements join.
+    servers.stop(5).await;
+    sleep(Duration::from_secs(33)).await;
+    servers.stop(4).await;
+    sleep(Duration::from_secs(48)).await;
+    servers.add(6, |_| {}).await;
+    servers.add(7, |_| {}).await;
+
+    // The leader removes one server at each check, every ten seconds.
+    let both_removed = servers.wait_for_members(&[1, 2, 3, 6, 7]);
+    timeout(Duration::from_secs(25), both_removed).await.expect("two checks remove s5 and s4");
 }
 
 async fn a_leader_with_a_full_disk_transfers_leadership(servers: &Servers) {
