@@ -241,6 +241,7 @@ impl Members {
         };
 
         // Retry until the new server responds at this address.
+        let restriction = address_book.address_restriction(server);
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let mut reason = "timed out".to_owned();
         let result = loop {
@@ -249,7 +250,7 @@ impl Members {
                 // about the address.
                 let result = system::connect(&new_address).await.map(drop);
                 result.map_err(|error| QueryError::Rpc(RpcError::Send(error.into())))?;
-                address_book.restrict_address(server, Some(new_address.clone()));
+                restriction.set(new_address.clone());
                 let peer_gossip =
                     new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
                 let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
@@ -272,7 +273,7 @@ impl Members {
         };
 
         // Lift the restriction even if the server has not responded.
-        address_book.restrict_address(server, None);
+        drop(restriction);
         let (peer_gossip, service) = result?;
 
         let own_service = address_book.service;

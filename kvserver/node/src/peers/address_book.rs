@@ -163,6 +163,26 @@ pub(crate) enum NextStart {
     Join(Vec<String>),
 }
 
+/// Restricts connections to a new server to an address that has not been verified yet. Dropping the
+/// guard lifts the restriction, so a request that fails or is cancelled leaves none behind.
+pub(crate) struct AddressRestriction<'a> {
+    address_book: &'a AddressBook,
+    server: Server,
+}
+
+impl AddressRestriction<'_> {
+    /// Makes new connections to the server use only this address.
+    pub(crate) fn set(&self, address: String) {
+        self.address_book.candidates.borrow_mut().insert(self.server, address);
+    }
+}
+
+impl Drop for AddressRestriction<'_> {
+    fn drop(&mut self) {
+        self.address_book.candidates.borrow_mut().remove(&self.server);
+    }
+}
+
 impl AddressBook {
     /// Reads the cluster information from the data directory, and stores this server's current
     /// address. `initial` is what the server learned from the others when it first started. If
@@ -374,13 +394,9 @@ impl AddressBook {
         join_all(matches).await.into_iter().flatten().next()
     }
 
-    /// Restricts connections to a server to this address; `None` removes the restriction.
-    pub(crate) fn restrict_address(&self, server: Server, address: Option<String>) {
-        let mut candidates = self.candidates.borrow_mut();
-        match address {
-            Some(address) => candidates.insert(server, address),
-            None => candidates.remove(&server),
-        };
+    /// Returns a guard that can restrict connections to `server` to one address.
+    pub(crate) fn address_restriction(&self, server: Server) -> AddressRestriction<'_> {
+        AddressRestriction { address_book: self, server }
     }
 
     /// Adopts the address at which a new server has responded.

@@ -1,13 +1,16 @@
 //! Membership changes: a server is replaced, removed, or moved.
 
+use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
+use crate::certificates::Certificates;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
-use kv_cluster::{Cluster, Options};
+use kv_cluster::{Cluster, Files, Options, Tls};
 use kv_node::Settings;
 use kvclient::protocol::Server;
 use labrpc::context;
 use scenario::Scenario;
+use std::fs;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +23,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, only_one_server_at_a_time_is_permitted_to_stop),
     case!(3, a_wrong_address_of_a_new_server_is_discarded),
     case!(3, an_open_connection_does_not_confirm_a_wrong_address),
+    case!(3, a_wrong_address_is_discarded_if_the_request_is_cancelled),
     case!(5, a_removed_server_does_not_delay_the_removal_of_the_next_absent_one),
     case!(3, a_leader_with_a_full_disk_transfers_leadership),
     case!(3, several_servers_can_join_at_the_same_time),
@@ -206,6 +210,40 @@ async fn an_open_connection_does_not_confirm_a_wrong_address(servers: &Servers) 
         result.expect("the leader is running").expect("it has kept the right address");
     }
     servers.reboot(4, |_| {}).await;
+    servers.put("k").await;
+    servers.wait_for_key(4, "k").await;
+}
+
+async fn a_wrong_address_is_discarded_if_the_request_is_cancelled(servers: &Servers) {
+    // s1 also trusts a second CA, which has issued an administrator's certificate.
+    let certificates = servers.use_tls();
+    let second_certificates = Certificates::new();
+    let administrator = second_certificates.files("root");
+    let trusted_file = certificates.files("s1").authority;
+    let cluster_ca = fs::read_to_string(&trusted_file).expect("the file exists");
+    let second_ca = fs::read_to_string(&administrator.authority).expect("the file exists");
+    fs::write(&trusted_file, format!("{cluster_ca}{second_ca}")).expect("the file is writable");
+    servers.start().await;
+    transfer_leadership(servers, 1).await;
+
+    let files = Files { authority: certificates.files("root").authority, ..administrator };
+    let tls = Some(Tls::open(files).expect("the files match"));
+    let cluster = Cluster::new(vec![servers.address(1)], Options { tls, ..Options::default() });
+    let node = &cluster.nodes()[0].1;
+    // This is s2's port for etcd clients, so it accepts connections.
+    let wrong_address = "host2:2379";
+    let join = async || node.join(context(), Server(4), Some(wrong_address.to_owned()), None).await;
+    assert_fails_with(join().await.expect("s1 trusts the second CA"), "is not responding at");
+
+    // Once s1 no longer trusts that CA, it closes the connection and cancels the running request.
+    fs::write(&trusted_file, cluster_ca).expect("the file is writable");
+    while join().await.is_ok() {}
+
+    // Another leader adds s4 at the right address, which s1 must then use too.
+    transfer_leadership(servers, 2).await;
+    servers.add(4, |_| {}).await;
+    servers.wait_for_members(&[1, 2, 3, 4]).await;
+    transfer_leadership(servers, 1).await;
     servers.put("k").await;
     servers.wait_for_key(4, "k").await;
 }
