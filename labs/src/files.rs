@@ -21,7 +21,11 @@ pub const COPIES_DIR: &str = ".copies";
 /// Returns an error if git refuses to read the checkout or a file cannot be read. There is no
 /// fallback to listing all files, because ignored files may be private.
 pub fn read_published(root: &Path) -> anyhow::Result<Files> {
-    read(root, not_ignored(root)?.map_or_else(|| paths_below(root), Ok)?)
+    let paths = match not_ignored(root)? {
+        Some(paths) => paths,
+        None => paths_below(root)?,
+    };
+    read(root, paths)
 }
 
 /// Reads the files at these paths, skipping any that do not exist.
@@ -32,7 +36,9 @@ pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> anyhow::Res
     let mut files = Files::new();
     for path in paths {
         match std::fs::read(root.join(&path)) {
-            Ok(bytes) => drop(files.insert(path, bytes)),
+            Ok(bytes) => {
+                files.insert(path, bytes);
+            }
             // Git still lists deleted files until the deletion is staged.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => bail!("cannot read {path}: {error}"),
@@ -50,7 +56,10 @@ pub(crate) fn not_ignored(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
     let paths =
         Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
-    Ok(paths.iter().any(|path| path == "Cargo.toml").then_some(paths))
+
+    // Every workspace has a manifest. If git does not list it, git ignores the whole directory.
+    let has_manifest = paths.iter().any(|path| path == "Cargo.toml");
+    if has_manifest { Ok(Some(paths)) } else { Ok(None) }
 }
 
 /// Returns the paths of all files below `root`, ignored or not, except build output and git's own
@@ -79,6 +88,7 @@ pub fn mirror(files: &Files, directory: &Path) -> anyhow::Result<()> {
     write(files, directory)
 }
 
+/// Adds the files below `subdirectory` to `paths`. All paths are relative to `root`.
 fn walk(root: &Path, subdirectory: &str, paths: &mut Vec<String>) -> std::io::Result<()> {
     for entry in std::fs::read_dir(root.join(subdirectory))? {
         let entry = entry?;

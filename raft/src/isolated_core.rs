@@ -1,7 +1,13 @@
-//! Runs a core in a separate process from its driver. This module contains both sides of the
-//! protocol; the caller provides the transport.
+//! Lets a Raft core run in a separate process from its driver, so that the grader's simulation and
+//! judge share no memory with a student's code. The *core* is Raft as a pure state machine, and the
+//! *driver* passes it inputs and performs its effects.
 //!
-//! The driver uses every core through [`AnyCore`], so it does not depend on where the core runs.
+//! - [`AnyCore`] is the driver's interface to a core, wherever that core runs.
+//! - [`TestedCore`] is a core that this process steps directly: the one in Rust, or an
+//!   [`ExternalCore`], which stands for a program in another language.
+//! - [`start_isolated`] and [`CoreServer`] are the two sides of the protocol between the processes.
+//!   The caller provides the transport.
+//!
 //! Each step is one request and one response. A response contains only the log entries that the
 //! step committed, because the driver needs no others.
 //!
@@ -13,6 +19,7 @@ use crate::core::{
 };
 use labrpc::{decode, encode};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -23,11 +30,13 @@ pub trait AnyCore {
     /// Handles one input and appends its effects to `out`, in order.
     fn step(&mut self, input: &Input, out: &mut Vec<Effect>);
     /// Like [`step`](AnyCore::step), but consumes the input, which avoids copying a large message.
+    /// It may also skip the hooks that describe a step in a failure report, so the driver uses it
+    /// only if no trace is recorded.
     fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step(&input, out);
     }
-    /// Like [`step_with`](AnyCore::step_with), when a proposal is waiting. The core may leave its
-    /// replication messages to that proposal's step.
+    /// Like [`step_with`](AnyCore::step_with), when the next input is a proposal. The core may send
+    /// no entries now, so that the proposal's step sends them all in one message.
     fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step_with(input, out);
     }
@@ -50,6 +59,8 @@ pub type StartedCore = (Box<dyn AnyCore>, Vec<Effect>);
 
 impl AnyCore for Core {
     fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
+        // These hooks serve failure reports: `inspect` captures the core's fields before and after
+        // the step, and `handling` adds the input to the message of a panic.
         labrpc::inspect(Some(input), self);
         labrpc::handling(|| input.to_string(), || Core::step(self, input.clone(), out));
         labrpc::inspect(None, self);
@@ -80,8 +91,12 @@ impl AnyCore for Core {
     }
 }
 
-/// A core of a student's own design has no `step_before_proposal`. A method of the type takes
-/// precedence over this one.
+/// Calls `Core::step_before_proposal` if that method exists, and `Core::step` otherwise.
+///
+/// The kit's guided core has the method, but students may replace `Core` with their own design,
+/// which does not. This file must compile with both. Rust prefers a type's inherent method to a
+/// trait method of the same name, so the `Fallback` trait is used only if the inherent one is
+/// missing. The separate module keeps [`AnyCore`] out of scope, whose method has that name too.
 mod batching {
     use crate::core::{Core, Effect, Input};
 
@@ -97,11 +112,12 @@ mod batching {
     }
 
     pub(super) fn step_before_proposal(core: &mut Core, input: Input, out: &mut Vec<Effect>) {
+        // Resolves to the inherent method if there is one, and to `Fallback` otherwise.
         core.step_before_proposal(input, out);
     }
 }
 
-/// Starts a core in this process, or in the program of [`use_external_cores`].
+/// Starts a [`TestedCore`] for a driver in this process.
 pub fn start_in_process(me: Server, config: Config, saved: Saved) -> StartedCore {
     match TestedCore::restore(me, config, saved) {
         (TestedCore::Rust(core), effects) => (Box::new(core), effects),
@@ -109,15 +125,16 @@ pub fn start_in_process(me: Server, config: Config, saved: Saved) -> StartedCore
     }
 }
 
-/// A core that is written in another language.
+/// A handle to a core that is written in another language, and runs as a separate program.
 pub trait ExternalCore: AnyCore + Debug {
     /// Returns a core in the same state.
     fn copy(&self) -> Box<dyn ExternalCore>;
-    /// Returns all its fields as text.
+    /// Returns all of the core's fields as text, by which cores are compared and hashed.
     fn fingerprint(&self) -> &str;
 }
 
-/// Starts an external core and appends its first effects, unless the core in Rust is wanted.
+/// Starts an external core and appends its first effects to the vector. Returns `None` if the
+/// current test uses the Rust core instead.
 pub type StartExternal =
     fn(Server, &Config, &Saved, &mut Vec<Effect>) -> Option<Box<dyn ExternalCore>>;
 
@@ -128,7 +145,8 @@ pub fn use_external_cores(start: StartExternal) {
     START_EXTERNAL.get_or_init(|| start);
 }
 
-/// A core that searches can copy and compare.
+/// The core under test. It can be cloned, compared and hashed, which the exhaustive tests need in
+/// order to branch from a state and to recognize states that they have already visited.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 #[allow(clippy::large_enum_variant, reason = "searches copy it, and a box would slow them down")]
@@ -140,7 +158,7 @@ pub enum TestedCore {
 }
 
 impl TestedCore {
-    /// See [`Core::restore`].
+    /// Starts an external core if the current test uses one, and otherwise calls [`Core::restore`].
     pub fn restore(me: Server, config: Config, saved: Saved) -> (TestedCore, Vec<Effect>) {
         let mut effects = Vec::new();
         if let Some(start) = START_EXTERNAL.get()
@@ -160,8 +178,8 @@ impl TestedCore {
         }
     }
 
-    /// Asks an external core for its fields now, where a failure counts as the core's, and not as
-    /// that of the code that compares it later.
+    /// Fetches and caches an external core's fingerprint. Fetching can fail, so call this right
+    /// after a step, where the failure is attributed to the core and not to a later comparison.
     pub fn prepare_comparison(&self) {
         if let TestedCore::External(core) = self {
             core.fingerprint();
@@ -204,6 +222,16 @@ impl Hash for Box<dyn ExternalCore> {
 /// Sends a request to the process that runs the core and returns the response.
 pub type CoreTransport = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
 
+/// The first request, which starts the core. Every later request is an [`Input`].
+#[derive(Serialize, Deserialize)]
+struct StartRequest<'a> {
+    me: Server,
+    config: Cow<'a, Config>,
+    saved: Cow<'a, Saved>,
+    /// See [`start_isolated`].
+    whole_log: bool,
+}
+
 /// The response to one request.
 #[derive(Serialize, Deserialize)]
 struct Response {
@@ -226,8 +254,8 @@ struct RemoteCore {
 }
 
 /// Starts a core in the process behind `transport`. With `whole_log`, every response contains the
-/// complete log, for callers that inspect more of it than the driver does. Large commands are empty
-/// in it, except in the step that commits them.
+/// complete log, for callers that inspect more of it than the driver does. A large command is left
+/// empty in that log, except in the step that commits it.
 pub fn start_isolated(
     me: Server,
     config: &Config,
@@ -235,7 +263,9 @@ pub fn start_isolated(
     whole_log: bool,
     mut transport: CoreTransport,
 ) -> StartedCore {
-    let answer = transport(&encode(&(me, config, saved, whole_log)));
+    let request =
+        StartRequest { me, config: Cow::Borrowed(config), saved: Cow::Borrowed(saved), whole_log };
+    let answer = transport(&encode(&request));
     let Response { effects, state, membership, log } = decode_response(me, &answer);
     let membership = membership.unwrap_or_default();
     let log = log.unwrap_or_default();
@@ -277,7 +307,9 @@ impl AnyCore for RemoteCore {
 /// core.
 #[derive(Default)]
 pub struct CoreServer {
+    /// `None` until the first request.
     core: Option<TestedCore>,
+    /// See [`start_isolated`].
     whole_log: bool,
     /// The configuration that was last sent to the driver.
     last_membership: Membership,
@@ -289,30 +321,32 @@ impl CoreServer {
     /// # Panics
     /// Panics if the request cannot be decoded or if the core panics.
     pub fn answer(&mut self, request: &[u8]) -> Vec<u8> {
-        let committed = self.core.as_ref().map_or(0, |core| core.state().commit_index);
+        let previous_commit = self.core.as_ref().map_or(0, |core| core.state().commit_index);
         let mut effects = Vec::new();
         let mut log = None;
 
         // The first request starts the core, and every later one is an input.
         let core = match &mut self.core {
             None => {
-                let (me, config, saved, whole_log) =
+                let StartRequest { me, config, saved, whole_log } =
                     decode(request).expect("the driver's first request starts the core");
                 self.whole_log = whole_log;
-                let core;
-                (core, effects) = TestedCore::restore(me, config, saved);
+                let (core, first_effects) =
+                    TestedCore::restore(me, config.into_owned(), saved.into_owned());
+                effects = first_effects;
                 self.core.insert(core)
             }
             Some(core) => {
                 let input = decode(request).expect("the driver sends a valid input");
-                log = step_remotely(core, input, &mut effects);
+                log = step_for_driver(core, input, &mut effects);
                 core
             }
         };
         if self.whole_log {
-            log = Some(outline(core, committed));
+            log = Some(abridged_log(core, previous_commit));
         }
 
+        // Send the configuration only if it has changed.
         let mut membership = None;
         if *core.membership() != self.last_membership {
             self.last_membership = core.membership().clone();
@@ -323,8 +357,8 @@ impl CoreServer {
 }
 
 /// Steps a core, and returns the part of its log that the driver reads after this step.
-fn step_remotely(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect>) -> Option<Log> {
-    let committed = core.state().commit_index;
+fn step_for_driver(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect>) -> Option<Log> {
+    let previous_commit = core.state().commit_index;
     let snapshot_index = match input {
         Input::Snapshot { index, .. } => Some(index),
         _ => None,
@@ -333,18 +367,21 @@ fn step_remotely(core: &mut TestedCore, input: Input, effects: &mut Vec<Effect>)
 
     match snapshot_index {
         // After a snapshot, the driver also reads the last entry that the snapshot covers.
-        Some(index) => Some(committed_since(core, committed.min(index))),
-        None if core.state().commit_index > committed => Some(committed_since(core, committed)),
+        Some(index) => Some(committed_since(core, previous_commit.min(index))),
+        None if core.state().commit_index > previous_commit => {
+            Some(committed_since(core, previous_commit))
+        }
         None => None,
     }
 }
 
-/// Returns the whole log. Of the large commands, it has only those that were committed after
-/// `committed`, so that a response does not take megabytes.
-fn outline(core: &TestedCore, committed: Index) -> Log {
+/// Returns the whole log with its large commands emptied, so that a response does not take
+/// megabytes. Commands that were committed after `previous_commit` stay, because the driver reads
+/// them.
+fn abridged_log(core: &TestedCore, previous_commit: Index) -> Log {
     const MAX_COMMAND_BYTES: usize = 4_096;
     let log = core.log();
-    let newly_committed = committed + 1..=core.state().commit_index;
+    let newly_committed = previous_commit + 1..=core.state().commit_index;
     let mut entries = Vec::new();
     for (entry, index) in log.entries().iter().zip(log.base().0 + 1..) {
         let is_large = entry.command.as_ref().is_some_and(|bytes| bytes.len() > MAX_COMMAND_BYTES);

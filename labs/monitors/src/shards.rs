@@ -1,4 +1,9 @@
 //! Lab 6: follows the trace to explain why an operation, a change or an election is stuck.
+//!
+//! The keys are divided into *shards*, each served by one Raft *group*. A *configuration* assigns
+//! the shards to groups. The *layout* holds the current configuration and, during a change, the
+//! next one. A *controller* carries out a change: it moves the shards, and updates the stored
+//! layout with a compare-and-swap.
 
 use crate::raft::Ballots;
 use labrpc::schema::{Event, Index, KvKind, Node, Record, ShardStatus, Stamp};
@@ -14,7 +19,9 @@ pub struct Attempts {
     call: KvCall,
     at: Stamp,
     contacted_groups: Vec<GroupId>,
+    /// How often a group has answered that it does not serve the shard.
     pub refusals: u32,
+    /// How often the client has read the layout.
     reads: u32,
     pub is_executed: bool,
 }
@@ -137,6 +144,7 @@ impl Observer {
         }
     }
 
+    /// Returns the first group in which the shard has this status.
     fn with_status(&self, shard: Shard, expected: ShardStatus) -> Option<GroupId> {
         let mut groups = self.statuses.range((shard, GroupId(0))..=(shard, GroupId(u8::MAX)));
         groups.find(|(_, latest)| latest.status == expected).map(|((_, group), _)| *group)

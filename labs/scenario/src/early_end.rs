@@ -1,4 +1,11 @@
-//! How code in another process ends the run of the thread that is waiting for it.
+//! Ends a run early, when the code under test runs in another process and that process fails.
+//!
+//! The run's thread is then deep inside the simulation, waiting for a response. [`end_run`] stores
+//! the outcome in a thread-local and unwinds the thread like a panic. The simulation catches that,
+//! and the harness fetches the outcome with [`take_ending`].
+//!
+//! A *breach* is one such outcome: a core written in another language has violated the line
+//! protocol that it must speak. The report of a breach quotes the offending lines.
 
 use crate::guard;
 use crate::scenario::{Ending, Expectation, unmet};
@@ -7,6 +14,7 @@ use std::cell::RefCell;
 
 /// The source of the expectations that [`breach`] creates.
 const PROTOCOL: &str = "the core protocol";
+/// The labels that a report can show in front of a quote. The empty one continues the row above.
 const QUOTE_LABELS: [&str; 8] =
     ["server", "alone", "sent", "answer", "at", "replayed", "stderr", ""];
 
@@ -34,7 +42,7 @@ impl Quote {
     }
 }
 
-/// Ends this run without judging it.
+/// Ends this run without a verdict, because the machine may be at fault.
 pub fn give_up(reason: String) -> ! {
     guard::give_up(reason.clone());
     std::panic::resume_unwind(Box::new(reason))
@@ -52,7 +60,7 @@ pub fn end_run(ending: Ending) -> ! {
     std::panic::resume_unwind(Box::new(message))
 }
 
-/// Returns the ending for a program that has breached the protocol.
+/// Returns the ending for a breach. `sentence` says what happened, and `expected` what should have.
 pub fn breach(sentence: String, expected: &str, quotes: &[Quote]) -> Ending {
     let lines: Vec<String> =
         quotes.iter().map(|Quote { label, text }| format!("{label}\t{text}")).collect();

@@ -1,5 +1,9 @@
 //! Selects the few events that a report shows, and renders them as a table with a column for each
 //! node.
+//!
+//! A *witness* is a record that proves the failure, with a note that the table prints next to it.
+//! The other rows are context. A [`Focus`] says which kind of context suits the failure. Rows are
+//! identified by their positions in the run's records.
 
 use crate::judge::{Failure, Focus};
 use crate::scenario::Run;
@@ -8,11 +12,12 @@ use tracecheck::story::{Story, shard_of_failure};
 use tracecheck::{ColumnOptions, Witness, columns_of_run};
 use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 
-/// Maximum number of lines in the table, so that a report fits on one screen.
+/// Maximum number of lines in the table, so that a report has_column_for on one screen.
 pub(crate) const MAX_LINES: usize = 22;
 /// Number of context rows in addition to the witnesses.
 const CONTEXT_ROWS: usize = 6;
-/// The same if the rule has chosen context itself. Further rows are mostly about other operations.
+/// Number of context rows if the violated rule has already chosen some context. Further rows are
+/// mostly about other operations.
 const EXTRA_CONTEXT_ROWS: usize = 2;
 /// Number of rows that [`Focus::LastEvents`] shows.
 const LAST_EVENTS: usize = 8;
@@ -213,7 +218,7 @@ fn recent_changes(run: &Run, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
         }
         let node = record.at.node;
         let is_relevant = nodes.is_empty() || nodes.contains(&node) || is_client(node);
-        if is_relevant && is_change(records, index, has_clients) && fits(&columns, node) {
+        if is_relevant && is_change(records, index, has_clients) && has_column_for(&columns, node) {
             columns.insert(node);
             selected.insert(index);
         }
@@ -223,7 +228,7 @@ fn recent_changes(run: &Run, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
 
 /// Returns whether a node has a column or can get one. Clients get at most half of the columns, so
 /// that the servers fit.
-fn fits(columns: &BTreeSet<Node>, node: Node) -> bool {
+fn has_column_for(columns: &BTreeSet<Node>, node: Node) -> bool {
     if columns.contains(&node) {
         return true;
     }

@@ -1,5 +1,8 @@
 //! Renders a step of a server: its input, the fields that it changed, and the other fields.
 //!
+//! The only source is the text that `Debug` prints for the student's own types, so this module
+//! parses and shortens that text.
+//!
 //! Fields that still have their initial values are left out. That removes the settings and the
 //! fields of later labs without knowing the design.
 

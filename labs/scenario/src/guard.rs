@@ -1,6 +1,10 @@
 //! Runs code on a dedicated thread, isolated from all sources of nondeterminism, and abandons the
 //! thread if it gets stuck.
 //!
+//! A *turn* is one uninterrupted execution of a node's code. The [`watchdog`] counts turns to see
+//! whether a thread makes progress. A stuck thread *rescues* its run: it saves the records so far,
+//! so that the report can show what led up to the problem.
+//!
 //! Invariants: every run gets a new thread, so no state can leak in from an earlier run. Infinite
 //! loops are detected by CPU time, never by real time. Waiting for a lock counts as a deadlock only
 //! if there are no concurrent runs that could be holding it.

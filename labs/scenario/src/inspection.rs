@@ -1,5 +1,9 @@
 //! Captures the failing server's fields before and after the step that a report is about.
 //!
+//! An [`Inspection`] is created from the failed run, and names a *target* record. During the
+//! repetition, it sees every record ([`observe`]) and the core's fields around each step. It keeps
+//! the latest step of the target's server, and stops when the target is recorded.
+//!
 //! Decision: they are read from the core's `Debug` output while the failed run is repeated, so any
 //! design works and a passing run pays nothing. Rejected: fields in the trace, which would change
 //! every trace. A core in another process does not show its fields.

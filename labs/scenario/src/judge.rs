@@ -1,4 +1,8 @@
 //! Decides whether a run failed, and describes the failure.
+//!
+//! A run fails if it ended abnormally, if an expectation of its scenario was not met, or if one of
+//! the *rules* that are checked on its trace was violated, stayed undecided, or was required but
+//! never triggered. A *witness* is a record of the trace that proves the failure.
 
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
@@ -13,7 +17,7 @@ use tracecheck_schema::{Action, KitEvent, Node};
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) kind: CauseKind,
-    /// Labelled sentences. The first one says what happened.
+    /// The rows of the report, each a label and a sentence. The first one says what happened.
     pub(crate) lines: Vec<(&'static str, String)>,
     pub(crate) focus: Focus,
     /// The rule that was violated, left undecided or not exercised.
@@ -33,7 +37,7 @@ pub(crate) enum Focus {
     /// The last role changes, log changes and client requests. The witnesses show only the final
     /// state.
     LastChanges(Vec<Witness>),
-    /// Only the witnesses: the way of a request that has no answer.
+    /// Only the witnesses, which show the path of an unanswered request.
     Request(Vec<Witness>),
     /// The last events of one node, or of all nodes.
     LastEvents(Option<Node>),
@@ -81,6 +85,8 @@ impl Failure {
 /// Returns why the run failed, or `None` if it passed.
 pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
     let failure = from_ending(scenario, run)?;
+    // If a core left a request unanswered, report that as the root cause, unless the failure
+    // already points at the faulty code.
     let has_own_cause = failure.location().is_some()
         || early_end::is_breach(&run.ending)
         || matches!(
@@ -271,7 +277,7 @@ fn from_misuse(node: Node, t_ns: u64, misuse: Misuse, location: Option<&str>) ->
 fn from_violation(violation: &Violation) -> Failure {
     let rule = violation.rule;
     let mut lines = vec![("happened", violation.sentence.clone())];
-    // What a project's rule adds is a hint about the rule itself.
+    // A rule without a source is a project's own. Its text is a hint, and not a requirement.
     let label = if rule.source.is_empty() { "hint" } else { "should" };
     lines.extend(violation.expected.clone().map(|expected| (label, expected)));
     let source =

@@ -50,23 +50,28 @@ pub(crate) enum RepeatPolicy {
     All,
 }
 
+/// The texts that describe a failure.
+struct FailureText {
+    /// What happened, as one sentence.
+    sentence: String,
+    /// See [`RunLine::key`].
+    key: String,
+    /// The full report for students.
+    report: String,
+}
+
 impl JudgedRun {
     /// Returns a failure that breaks no rule and has no trace.
-    fn without_trace(
-        run: Option<Run>,
-        kind: CauseKind,
-        message: String,
-        key: String,
-        report: String,
-    ) -> JudgedRun {
+    fn without_trace(run: Option<Run>, kind: CauseKind, text: FailureText) -> JudgedRun {
+        let FailureText { sentence, key, report } = text;
         let verdict =
             if kind == CauseKind::NotJudged { RunVerdict::NotJudged } else { RunVerdict::Fail };
-        let cause = Cause { kind, rule: None, sentence: message, loses_data: false };
+        let cause = Cause { kind, rule: None, sentence, loses_data: false };
         JudgedRun { verdict, run, cause: Some(cause), key: Some(key), report, trace: None }
     }
 
-    /// Converts the run into a machine-readable output line. Hashing the trace accounts for over a
-    /// third of the run time.
+    /// Converts the run into a machine-readable output line. The trace's hash is optional, because
+    /// computing it takes over a third of the run time.
     pub(crate) fn into_line(self, scenario: &Scenario, seed: u64, with_hash: bool) -> RunLine {
         let JudgedRun { verdict, run, cause, key, report, trace } = self;
         let rules = run.iter().flat_map(|run| run.verdicts.iter()).filter_map(|(rule, verdict)| {
@@ -115,11 +120,11 @@ pub(crate) fn run_and_judge(
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
         let report =
             format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
-        let message = stub.what.clone();
-        let kind = CauseKind::NotImplemented;
-        return JudgedRun::without_trace(Some(run), kind, message.clone(), message, report);
+        let text = FailureText { sentence: stub.what.clone(), key: stub.what.clone(), report };
+        return JudgedRun::without_trace(Some(run), CauseKind::NotImplemented, text);
     }
 
+    // Report a failure, unless the run has only missed a required rule that other seeds exercise.
     if let Some(failure) = judge::failure(scenario, &run) {
         let is_missed_by_chance =
             failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run);
@@ -128,6 +133,7 @@ pub(crate) fn run_and_judge(
         }
     }
 
+    // The run has passed. If requested, check that the same seed gives the same trace again.
     if repeat == RepeatPolicy::All
         && let Some(difference) = rerun::find_difference(scenario, seed, &run, None)
     {
@@ -183,6 +189,7 @@ fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -
     false
 }
 
+/// Returns the result of an attempt that produced no run to judge.
 fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
     let report = report::render_no_run(scenario, seed, &error);
     let (kind, message) = match error {
@@ -192,9 +199,10 @@ fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
         GuardError::NotStarted => (CauseKind::NotJudged, "The run was not started".to_owned()),
     };
     let key = failure_key::from_message(&message);
-    JudgedRun::without_trace(None, kind, message, key, report)
+    JudgedRun::without_trace(None, kind, FailureText { sentence: message, key, report })
 }
 
+/// Returns the result of a run that passed, and writes its trace if required.
 fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &TracePolicy) -> JudgedRun {
     // The student was asked to cause this violation, so its trace is worth keeping.
     let report = match &run.ending {
@@ -223,8 +231,8 @@ fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &TracePolicy) ->
         Err(error) => {
             // The run passed, but its trace was requested and is missing.
             let key = "its trace could not be written".to_owned();
-            let message = error.to_string();
-            JudgedRun::without_trace(Some(run), CauseKind::Trace, message.clone(), key, message)
+            let text = FailureText { sentence: error.to_string(), key, report: error.to_string() };
+            JudgedRun::without_trace(Some(run), CauseKind::Trace, text)
         }
     }
 }
@@ -245,6 +253,8 @@ pub(crate) fn judge_finished_run(
     }
 }
 
+/// Returns the result of a run that failed, with its report, and writes its trace if required.
+/// `difference` says where a second run with the same seed diverged, if it did.
 fn failed_run(
     scenario: &Scenario,
     seed: u64,

@@ -62,8 +62,9 @@ pub fn load_all(directory: &Path, root: &Path) -> Vec<LastProgram> {
     programs
 }
 
-/// Returns whether a relative path names a package with scenarios. Students' code can write records,
-/// so they must not make an instructor's command start a program anywhere else.
+/// Returns whether a relative path names a package with scenarios. The saved files are not trusted,
+/// because students' code can write them, and an instructor's command starts the program that they
+/// name.
 fn is_lab(root: &Path, package: &Path) -> bool {
     let is_in_place = package.parent().is_some_and(|parent| {
         parent.as_os_str().is_empty() || parent == Path::new(crate::PROJECTS_DIR)

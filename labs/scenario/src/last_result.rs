@@ -42,8 +42,8 @@ pub fn built_ms(program: &Path) -> u64 {
     age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Returns the time up to which a run of this program reflects edits. A core that is another program
-/// needs no build.
+/// Returns the time up to which a run of this test program reflects the student's edits. That is
+/// the build time, or the current time for a core in another language, which is not built into it.
 pub fn tested_ms(program: &Path) -> u64 {
     if crate::external::command().is_none() {
         return built_ms(program);
@@ -154,7 +154,8 @@ impl ExplainedResult {
             .filter_map(|file| std::fs::read_to_string(file.path()).ok());
         let results = texts.filter_map(|text| serde_json::from_str::<ExplainedResult>(&text).ok());
         let mut results: Vec<ExplainedResult> = results.collect();
-        // There can be an older one under the scenario's former name.
+        // Let the newest result win, because a renamed scenario may also have one under its former
+        // name.
         results.sort_by_key(|last| last.result.built_ms);
         results
             .into_iter()

@@ -352,6 +352,7 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
     })
 }
 
+/// Claims the next task that no thread has started, and returns it with its position.
 fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
     let index = next.fetch_add(1, Ordering::Relaxed);
     tasks.get(index).map(|task| (index, *task))

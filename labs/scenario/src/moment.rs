@@ -24,8 +24,8 @@ pub(crate) fn report_after(step_count: usize) {
     FIRST_STEP.store(step_count, Ordering::Relaxed);
 }
 
-/// If reporting is enabled, reports the state after `steps` steps. `line` is the script line of the
-/// last step, or 0 at the start.
+/// If reporting is enabled, prints the state after `steps` steps as a [`Line::Moment`]. `line` is
+/// the script line of the last step, or 0 at the start.
 pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T) {
     if steps < FIRST_STEP.load(Ordering::Relaxed) {
         return;

@@ -1,8 +1,8 @@
 //! The program's output: results, and what the code under test prints.
 //!
-//! In machine mode, only this module writes to standard output. Anything else written there, for
-//! example by student code, is redirected to standard error so that it cannot be mistaken for a
-//! result.
+//! In machine mode (`--raftlab`), other programs parse standard output, so only this module writes
+//! to it. Anything else written there, for example by student code, is redirected to standard
+//! error so that it cannot be mistaken for a result.
 
 use anyhow::Context;
 use serde::Serialize;

@@ -14,6 +14,7 @@ pub const PROJECTS_DIR: &str = "labs/projects";
 /// computed.
 pub fn packages_with_part(root: &Path, name: &str) -> Vec<String> {
     let pattern = format!("\"{}", name.split('_').next().unwrap_or(name));
+    // List both directories, skipping whatever cannot be read.
     let entries = [root.to_owned(), root.join(PROJECTS_DIR)]
         .into_iter()
         .flat_map(fs::read_dir)
@@ -30,6 +31,7 @@ pub fn packages_with_part(root: &Path, name: &str) -> Vec<String> {
     packages
 }
 
+/// Returns whether the Rust file at `path`, or any Rust file below it, contains `text`.
 fn mentions(path: &Path, text: &str) -> bool {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().any(|entry| mentions(&entry.path(), text)),

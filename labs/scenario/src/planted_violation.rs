@@ -1,8 +1,9 @@
 //! Plants a violation in a passing run to prove that the judge would catch it. Every full run ends
 //! with this check.
 //!
-//! In a copy of the run, a second server becomes coordinator of the same term. The judge reads the
-//! copy like any other run, and must report a violation of Election Safety (E6).
+//! In a copy of the run, a second server becomes the leader ("coordinator" in traces) of the same
+//! term. The judge reads the copy like any other run, and must report a violation of Election
+//! Safety (E6).
 
 use crate::line::PlantedLine;
 use crate::report::{self, FailedRun};
@@ -100,6 +101,7 @@ fn last_record_of(records: &[Record], server: Server) -> Option<&Record> {
     records.iter().rev().find(|record| record.server() == Some(server))
 }
 
+/// Forges the record in which `server` is elected in `term`, to follow the records in `before`.
 fn second_election(before: &[Record], server: Server, t_ns: u64, term: Term) -> Option<Record> {
     let last = last_record_of(before, server)?;
     let server_records = before.iter().rev().filter(|record| record.server() == Some(server));

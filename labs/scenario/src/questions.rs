@@ -1,5 +1,5 @@
-//! Adds one of tracecheck's answers to a report: why there is no leader, or what happened to the
-//! operation that the failure names. Only failed runs get here.
+//! Adds a diagnosis to the report of a failed run: why there is no leader, or what happened to the
+//! client operation that the failure names. `tracecheck::answers` derives it from the trace.
 
 use crate::judge::Failure;
 use crate::line::CauseKind;
@@ -13,16 +13,16 @@ use tracecheck_schema::Op;
 /// A shorter run may not be meant to have an election.
 const MIN_TIME_TO_ELECT_NS: u64 = 1_000_000_000;
 
-/// A row of a report.
+/// A diagnosis, as a row of a report.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct Diagnosis {
     pub(crate) label: &'static str,
     pub(crate) text: String,
-    /// `None` if it is about elections.
+    /// The operation that it explains, or `None` if it is about elections.
     op: Option<Op>,
 }
 
-impl Answered {
+impl Diagnosis {
     /// Returns the command that prints the evidence.
     pub(crate) fn command(&self, trace: &Path) -> String {
         let path = trace_file::display(trace);
@@ -33,16 +33,17 @@ impl Answered {
     }
 }
 
-/// Answers the question that a failure raises, if something that should have happened has not. The
-/// kit's rules, panics and scripts already point at the step that is wrong.
-pub(crate) fn answer(run: &Run, failure: &Failure) -> Option<Answered> {
+/// Returns a diagnosis if the failure is that something did not happen. Violations of the kit's
+/// rules, panics and scripts need none, because they already point at the step that is wrong.
+pub(crate) fn answer(run: &Run, failure: &Failure) -> Option<Diagnosis> {
     let is_about_absence = match failure.kind {
         CauseKind::Expectation => failure.lines.iter().all(|(label, _)| *label != "script"),
         CauseKind::Rule => failure.rule.and_then(tracecheck::rule).is_none(),
         CauseKind::TimeUp | CauseKind::Deadlock | CauseKind::Missed | CauseKind::Undecided => true,
         _ => false,
     };
-    // Without Raft, an operation has no forwards and no entry to tell about.
+    // Skip runs without Raft, whose records have no state. They have no elections or log to
+    // explain.
     if !is_about_absence || run.records.iter().all(|record| record.state.is_none()) {
         return None;
     }
@@ -51,13 +52,14 @@ pub(crate) fn answer(run: &Run, failure: &Failure) -> Option<Answered> {
     if run.virtual_ns >= MIN_TIME_TO_ELECT_NS
         && let Some(text) = inquiry.missing_leader()
     {
-        return Some(Answered { label: "election", text, op: None });
+        return Some(Diagnosis { label: "election", text, op: None });
     }
 
+    // Find the first operation ID, such as `c2/7`, in the text of the failure.
     let is_separator = |character: char| !character.is_alphanumeric() && character != '/';
     let words = failure.lines.iter().flat_map(|(_, text)| text.split(is_separator));
     let mut ids = words.filter(|word| word.contains('/'));
     let op = ids.find_map(|id| inquiry.operations().find(|op| op.to_string() == id))?;
     let text = format!("{op}: {}", inquiry.operation(op)?.conclusion);
-    Some(Answered { label: "operation", text, op: Some(op) })
+    Some(Diagnosis { label: "operation", text, op: Some(op) })
 }

@@ -1,9 +1,10 @@
 //! The former names of scenarios, which commands, rubrics and stored grades still accept.
 
-/// Returns the current name of a scenario that has been renamed. `name` may also be the beginning
-/// of its former name, if that is no longer the beginning of the current one. Any other text is
-/// returned as it is.
+/// Returns the current name of a scenario that has been renamed. A prefix of a former name is
+/// translated too, unless it is also a prefix of the current name. Any other text is returned as it
+/// is.
 pub fn current_name(name: &str) -> &str {
+    // After its header, each line of the file has a former name and the current one.
     let mut pairs =
         include_str!("renamed.txt").lines().skip(1).filter_map(|line| line.split_once(' '));
     let renamed = pairs.find(|(former_name, current)| {

@@ -8,7 +8,7 @@
 use crate::guard::GuardError;
 use crate::judge::Failure;
 use crate::line::CauseKind;
-use crate::questions::{self, Answered};
+use crate::questions::{self, Diagnosis};
 use crate::scenario::{Run, Scenario};
 use crate::text::{shell_word, with_citation};
 use crate::{event_table, external, guarantee, hash_order, rerun, server_states, trace_file};
@@ -46,7 +46,7 @@ const LABEL_WIDTH: usize = 14;
 /// Indentation of the events.
 const INDENT: &str = "  ";
 
-/// Renders the report. The table of events gives up some rows for an answer and for the server's
+/// Renders the report. The table of events gives up some rows for a diagnosis and for the server's
 /// fields, which are cut short if the report would still not fit on a screen.
 pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let answer = questions::answer(failed.run, failure);
@@ -54,16 +54,16 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
 
     // Shorten the table until the report fits without the fields.
     let mut table_lines = event_table::MAX_LINES;
-    let mut plain = render_with(failed, failure, answer, table_lines, "");
-    while plain.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
+    let mut without_fields = render_with(failed, failure, answer, table_lines, "");
+    while without_fields.lines().count() > MAX_LINES && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
-        plain = render_with(failed, failure, answer, table_lines, "");
+        without_fields = render_with(failed, failure, answer, table_lines, "");
     }
-    let Some(fields) = &failure.fields else { return plain };
+    let Some(fields) = &failure.fields else { return without_fields };
     let mut rows: Vec<&str> = fields.split_inclusive('\n').collect();
 
     // Shorten it further to make room for the fields.
-    let mut free_lines = MAX_LINES.saturating_sub(plain.lines().count());
+    let mut free_lines = MAX_LINES.saturating_sub(without_fields.lines().count());
     while free_lines < rows.len() && table_lines > MIN_TABLE_LINES {
         table_lines -= 2;
         let length = render_with(failed, failure, answer, table_lines, "").lines().count();
@@ -73,7 +73,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     // If they still do not fit, cut them short or leave them out.
     if free_lines < rows.len() {
         if free_lines < MIN_FIELD_LINES {
-            return plain;
+            return without_fields;
         }
         rows.truncate(free_lines - 1);
         rows.push("              …\n");
@@ -85,7 +85,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
 fn render_with(
     failed: &FailedRun<'_>,
     failure: &Failure,
-    answer: Option<&Answered>,
+    answer: Option<&Diagnosis>,
     table_lines: usize,
     fields: &str,
 ) -> String {
@@ -266,8 +266,10 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
 }
 
 fn replay_command(scenario: &Scenario, seed: u64) -> String {
-    let is_apart = crate::process::is_apart() || external::sample() != external::Sample::Small;
-    let option = if is_apart { " --apart" } else { "" };
+    // Only `--apart` reproduces a run that used separate processes or the grader's sample.
+    let needs_apart_option =
+        crate::process::uses_separate_processes() || external::sample() != external::Sample::Small;
+    let option = if needs_apart_option { " --apart" } else { "" };
     format!("cargo labs replay {} {seed}{option}{}", scenario.name, external::option())
 }
 

@@ -20,7 +20,7 @@ pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is 
     file, an environment variable, or futures::select! instead of tokio::select!. Keep each \
     server's state inside the server.";
 
-/// The same for a core that is another program.
+/// Like [`NONDETERMINISM_CAUSES`], for a core that is written in another language.
 pub(crate) const EXTERNAL_CAUSES: &str = "A server's answers should depend only on the lines about \
     it. Look for memory that servers share or that outlives a run, a clock, random numbers, or a \
     loop whose order depends on hashes or addresses. `--apart` replays each server alone.";

@@ -1,4 +1,5 @@
-//! Runs a scenario once, using the calling thread's plan.
+//! Runs a scenario once, on a new thread that is abandoned if the code gets stuck. The run inherits
+//! the calling thread's plan, which lists the faults that shrinking leaves out.
 
 use crate::guard::{self, GuardError};
 use crate::inspection::Inspection;
@@ -42,12 +43,14 @@ fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
     }
 }
 
+/// Makes one attempt at a run. Without `full_limits`, it may get less CPU time than usual.
 fn attempt(
     scenario: &Scenario,
     seed: u64,
     full_limits: bool,
     inspection: Option<Inspection>,
 ) -> Result<Run, GuardError> {
+    // Read the settings that are thread-local, to pass them on to the run's thread.
     let plan = thread_plan::current();
     let is_repeating = output::is_repeating();
     let scenario = *scenario;

@@ -1,4 +1,5 @@
-//! Describes a client's request that has no answer, and what has happened to it.
+//! Explains a *stranded* request, which is a client's request that never got an answer. It adds to
+//! the failure report where the request is stuck, and the events that led to that.
 //!
 //! The events that strand a request are often long before the end of the run, so the last events
 //! would not show them.

@@ -1,5 +1,5 @@
-//! The last screen when several tests fail: the report to start with. `cargo test` and the commands
-//! of `cargo labs` share it.
+//! Renders the summary that is printed when several tests fail, which says which report to read
+//! first. `cargo test` and the commands of `cargo labs` share it.
 //!
 //! One bug often fails many tests, and most of them see only a distant symptom, such as a cluster
 //! without a leader. The first one in the book's order depends on the least code.
@@ -30,6 +30,7 @@ pub fn render(root: &Path, mut failures: Vec<&RunLine>) -> String {
     sort_in_book_order(root, &mut failures, |run| &run.scenario);
     let [first, _, ..] = failures[..] else { return String::new() };
     let count = failures.len();
+    // Failures are alike if they have the same key, which identifies their cause.
     let (alike, mut others): (Vec<&RunLine>, Vec<&RunLine>) =
         failures.into_iter().partition(|run| run.key == first.key);
 

@@ -81,7 +81,8 @@ struct Progress {
 }
 
 impl Progress {
-    /// Applies a line from [`track_test`], [`report_printed`] or [`report_end`].
+    /// Applies a line from the child: `+TEST` or `-TEST` when a test starts or ends
+    /// ([`track_test`]), `=TEXT` for printed text ([`report_printed`]), or `end` ([`report_end`]).
     fn apply(&mut self, line: &str) {
         if let Some(test) = line.strip_prefix('+') {
             self.running.insert(test.to_owned());

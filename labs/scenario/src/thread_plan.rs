@@ -1,5 +1,6 @@
-//! The thread-local plan. It lets a plan reach the simulated world without the scenario knowing
-//! about plans.
+//! Passes a [`Plan`] to the simulation through a thread-local, so that scenarios need not know
+//! about it. A plan lists what to leave out of a run, such as faults and clients. Shrinking tries
+//! plans to find a smaller run that still fails.
 //!
 //! The code that judges runs sets the plan of its own thread ([`with_plan`]). Each run's thread
 //! receives a copy ([`set`]), which the simulated world reads. A thread without a plan uses the

@@ -1,5 +1,11 @@
-//! The machine-mode commands that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and
-//! `explore`.
+//! The commands with which `cargo labs` uses a test program's [`Tools`]. They print their results
+//! as lines of JSON.
+//!
+//! - `play` runs a script, which is a text file that lists each step of a run.
+//! - `retell` converts a scenario's run into a script.
+//! - `cores` forks a process for each server, on behalf of another test program.
+//! - `explore` tries all interleavings within some bounds, and `bounds` lists the preset bounds. A
+//!   history that violates a property is saved as a script, the *counterexample*.
 
 use crate::guard::{self, GuardError, GuardOptions};
 use crate::judged_run::{TracePolicy, judge_finished_run};
@@ -192,6 +198,8 @@ fn search(explore: Explore, bounds: String, digest: bool) -> anyhow::Result<Sear
         Ending::Stuck(stuck) => Ok(Err(stuck)),
         _ => bail!("the counterexample script did not finish"),
     };
+    // There are three levels of failure: the thread gave no result, the exploration returned an
+    // error, or the code got stuck while a counterexample was played.
     let stuck = match guard::guard(options, run_search, from_saved) {
         Ok(result) => match result? {
             Ok(exploration) => return Ok(SearchEnd::Finished(Box::new(exploration))),

@@ -91,7 +91,8 @@ fn failure_reason(failure: &Failure) -> Option<Failed> {
     Some(Failed { sentence, expected, witnesses })
 }
 
-/// Returns how many records of a failed trace to keep, and the records to append to them.
+/// Returns how many records of a failed trace to keep, and the records to append to them: one with
+/// the reason for the failure, and a `RunEnd` that replaces the original one.
 fn closing_records(records: &[Record], reason: Failed) -> (usize, Vec<Record>) {
     let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
     let kept_count = records.len() - usize::from(records.last().is_some_and(is_end));

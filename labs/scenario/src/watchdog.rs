@@ -1,5 +1,7 @@
 //! Detects runs that hang. This is the only module in which real time matters.
 //!
+//! A *turn* is one uninterrupted execution of a node's code in the simulation.
+//!
 //! The simulation itself ends a run in which nothing can happen, or in which too much happens at
 //! one instant, but it cannot stop a function that never returns. The watchdog detects such a
 //! function from the CPU time that its thread has used since the last turn started or ended. A
@@ -78,7 +80,7 @@ struct Progress {
 }
 
 /// The watched runs, and the limits that apply to them.
-struct Table {
+struct Registry {
     active_runs: Vec<ActiveRun>,
     next_number: u64,
     report_delay: Duration,
@@ -87,7 +89,7 @@ struct Table {
     max_virtual_time: Duration,
 }
 
-static TABLE: Mutex<Table> = Mutex::new(Table {
+static REGISTRY: Mutex<Registry> = Mutex::new(Registry {
     active_runs: Vec::new(),
     next_number: 0,
     report_delay: REPORT_DELAY,
@@ -102,41 +104,41 @@ pub(crate) struct WatchGuard(u64);
 
 impl Drop for WatchGuard {
     fn drop(&mut self) {
-        with_table(|table| table.active_runs.retain(|run| run.number != self.0));
+        with_registry(|registry| registry.active_runs.retain(|run| run.number != self.0));
     }
 }
 
 /// Reads the limits from the environment. Returns an error if a value is invalid.
 pub(crate) fn read_environment() -> anyhow::Result<()> {
     if let Some(report_delay) = env_number("RAFTLAB_PATIENCE", "seconds", 20)? {
-        with_table(|table| table.report_delay = Duration::from_secs(report_delay));
+        with_registry(|registry| registry.report_delay = Duration::from_secs(report_delay));
     }
     if let Some(max_idle_time) = env_number("RAFTLAB_STILL", "seconds", 60)? {
-        with_table(|table| table.max_idle_time = Duration::from_secs(max_idle_time));
+        with_registry(|registry| registry.max_idle_time = Duration::from_secs(max_idle_time));
     }
     if let Some(max_virtual_time) = env_number("RAFTLAB_LONGEST", "seconds", 60)? {
-        with_table(|table| table.max_virtual_time = Duration::from_secs(max_virtual_time));
+        with_registry(|registry| registry.max_virtual_time = Duration::from_secs(max_virtual_time));
     }
     if let Some(turn_ms) = env_number("RAFTLAB_TURN", "milliseconds", 3_000)? {
-        with_table(|table| table.max_turn_cpu = Duration::from_millis(turn_ms));
+        with_registry(|registry| registry.max_turn_cpu = Duration::from_millis(turn_ms));
     }
     Ok(())
 }
 
 /// Returns the maximum virtual time of a run.
 pub(crate) fn max_virtual_time() -> Duration {
-    with_table(|table| table.max_virtual_time)
+    with_registry(|registry| registry.max_virtual_time)
 }
 
 /// Returns the maximum real time for which a turn may wait for a lock.
 pub(crate) fn lock_wait() -> Duration {
-    with_table(|table| table.max_turn_cpu.min(MAX_LOCK_WAIT))
+    with_registry(|registry| registry.max_turn_cpu.min(MAX_LOCK_WAIT))
 }
 
 /// Returns the maximum CPU time of a turn.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
-    turn_limit(with_table(|table| table.max_turn_cpu), full_limits)
+    turn_limit(with_registry(|registry| registry.max_turn_cpu), full_limits)
 }
 
 fn turn_limit(max_cpu: Duration, full_limits: bool) -> Duration {
@@ -151,7 +153,7 @@ fn turn_limit(max_cpu: Duration, full_limits: bool) -> Duration {
 /// the limit for idle runs.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn response_timeout() -> Duration {
-    with_table(|table| table.max_idle_time) * 5 / 6
+    with_registry(|registry| registry.max_idle_time) * 5 / 6
 }
 
 fn env_number(variable: &str, unit: &str, example: u64) -> anyhow::Result<Option<u64>> {
@@ -175,13 +177,13 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         drop(std::thread::Builder::new().name("watchdog".to_owned()).spawn(check_forever));
     });
 
-    with_table(|table| {
-        let number = table.next_number;
-        let next_report = table.report_delay;
-        table.next_number += 1;
+    with_registry(|registry| {
+        let number = registry.next_number;
+        let next_report = registry.report_delay;
+        registry.next_number += 1;
         let now = Instant::now();
         let progress = Progress { turns: 0, at: now, cpu_time: Duration::ZERO };
-        table.active_runs.push(ActiveRun {
+        registry.active_runs.push(ActiveRun {
             number,
             subject,
             started_at: now,
@@ -197,9 +199,9 @@ fn check_forever() {
     loop {
         std::thread::sleep(CHECK_INTERVAL);
         supervisor::exit_with_parent();
-        with_table(|table| {
-            for run in &mut table.active_runs {
-                run.check(table.max_turn_cpu, table.max_idle_time);
+        with_registry(|registry| {
+            for run in &mut registry.active_runs {
+                run.check(registry.max_turn_cpu, registry.max_idle_time);
             }
         });
     }
@@ -266,6 +268,6 @@ fn report(name: &str, seed: u64, elapsed: Duration) {
     );
 }
 
-fn with_table<T>(action: impl FnOnce(&mut Table) -> T) -> T {
-    action(&mut TABLE.lock().unwrap_or_else(PoisonError::into_inner))
+fn with_registry<T>(action: impl FnOnce(&mut Registry) -> T) -> T {
+    action(&mut REGISTRY.lock().unwrap_or_else(PoisonError::into_inner))
 }

@@ -1,4 +1,6 @@
-//! A simulated world observed by a judge. Most scenarios run in one.
+//! Runs a scenario in a simulated world, with virtual time, network and disks. The *judge* checks
+//! each record of the trace against the rules as it is recorded, and stops the run at the first
+//! violation. Most scenarios run in this way.
 
 use crate::scenario::{Ending, Expectation, Run};
 use crate::{early_end, guard, inspection, output, thread_plan, watchdog};
@@ -88,6 +90,7 @@ fn judged_boxed(
     let rescue_header = header.clone();
     guard::set_rescue(move || salvage_run(&rescue_sim, &rescue_judge, rescue_header));
 
+    // Run the scenario, and keep the expectation that it fails on, if any.
     let unmet: Rc<RefCell<Option<Expectation>>> = Rc::default();
     let main_sim = sim.clone();
     let unmet_slot = unmet.clone();
@@ -95,6 +98,7 @@ fn judged_boxed(
         sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
     guard::clear_rescue();
 
+    // If a server's process has ended the run, that takes precedence over all but a violation.
     let ending = match early_end::take_ending() {
         Some(process_ending) if violation.borrow().is_none() => process_ending,
         _ => ending(outcome, violation.take(), unmet.take()),

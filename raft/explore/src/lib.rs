@@ -1,6 +1,10 @@
-//! The exploration engine. It calls the core directly and does not depend on the simulated world,
-//! so it can also run in the process that hosts the student's code and report its results to the
-//! judging program.
+//! The exploration engine: a model checker that tries every order of messages, timeouts and crashes
+//! in a small Raft cluster, and checks the safety properties in each state. A *history* is a
+//! sequence of such events, and a *script* is a history as text.
+//!
+//! The engine calls the core directly and does not depend on the simulated world. In the grader, it
+//! can therefore run in the process that hosts the student's code, and report its results to the
+//! *judging program*, which contains none of that code.
 //!
 //! - `bounds`: limits on how many times each kind of event can occur
 //! - `server`: one server, and the effect of an event on it
@@ -77,10 +81,11 @@ pub fn explore_remotely(
     decode(&response).unwrap_or_else(|_| panic!("the exploration response cannot be decoded"))
 }
 
-/// The prefix of a request for the student's script for a mode.
+/// The prefix of a request for [`students_script`].
 const SCRIPT_PREFIX: &[u8] = b"script ";
 
-/// Returns the student's script for a mode, from whichever process contains the student's code.
+/// Returns the script that the student has written in lab 4B to break a cluster in this unsafe
+/// mode. Fetches it from whichever process contains the student's code.
 pub fn students_script(mode: UnsafeMode) -> String {
     let Some(mut transport) = scenario::connect(0) else { return script(mode) };
     let response = transport(&[SCRIPT_PREFIX, mode.to_string().as_bytes()].concat());

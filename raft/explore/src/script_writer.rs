@@ -1,6 +1,8 @@
 //! Converts a history of actions to a script, which can be played in the simulated world under the
 //! judge.
 //!
+//! A *row* is a state of the whole cluster, encoded as numbers that `States` can look up.
+//!
 //! In a script, messages that the exploration considers lost stay in flight and are never
 //! delivered. A message is therefore identified by its link, its topic and its position among the
 //! matching messages.
@@ -53,15 +55,15 @@ pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDet
     Ok(out)
 }
 
-/// Returns the script and the final state of the history.
+/// Replays a history from the initial row. Returns its script, the state space, and the final row.
 fn write(
     bounds: &Bounds,
-    (mut states, first): (States, Vec<u32>),
+    (mut states, initial_row): (States, Vec<u32>),
     path: &[Action],
 ) -> Result<(String, States, Vec<u32>), NotDeterministic> {
     let mut script_writer = ScriptWriter { lines: Vec::new(), in_flight: Vec::new() };
-    let mut row = first;
-    let mut after = Vec::new();
+    let mut row = initial_row;
+    let mut next_row = Vec::new();
     let mut enabled_actions = Vec::new();
     for &action in path {
         states.actions(&row, &mut enabled_actions);
@@ -70,10 +72,11 @@ fn write(
         }
         script_writer.add(&states, &row, action);
         script_writer.in_flight.extend(states.sent_packets(&row, action));
-        if states.next_state(&row, action, &mut after).is_err() {
+        // A violated property ends the history.
+        if states.next_state(&row, action, &mut next_row).is_err() {
             break;
         }
-        std::mem::swap(&mut row, &mut after);
+        std::mem::swap(&mut row, &mut next_row);
     }
 
     let lines = script_writer.lines.join("\n");
@@ -92,16 +95,16 @@ impl ScriptWriter {
         match action {
             Action::Server(index, action) => self.add_server_action(states, row, index, action),
             Action::Deliver(index) => {
-                let number = self.message("deliver", states, row, index);
+                let number = self.add_message_action("deliver", states, row, index);
                 self.in_flight.remove(number);
             }
             Action::Duplicate(index) => {
                 // The copy got the reply, so no caller waits for the one that stays in flight.
-                let number = self.message("repeat", states, row, index);
+                let number = self.add_message_action("repeat", states, row, index);
                 self.in_flight[number].tag = Caller::Gone;
             }
             Action::Fail(index) => {
-                let number = self.message("fail", states, row, index);
+                let number = self.add_message_action("fail", states, row, index);
                 self.in_flight[number].tag = Caller::TimedOut;
             }
         }
@@ -148,7 +151,7 @@ impl ScriptWriter {
 
     /// Adds a line for the message at position `index` in the state. Returns the message's position
     /// among those in flight in the script.
-    fn message(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
+    fn add_message_action(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
         let packet = states.packet(states.in_flight(row)[index as usize]);
         let is_timed_out = |packet: &Packet| packet.tag == Caller::TimedOut;
         // If several messages match, the older ones were lost.

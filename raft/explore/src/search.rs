@@ -1,6 +1,9 @@
 //! A breadth-first search through all states, so the first history that violates a property is a
 //! shortest one.
 //!
+//! A state of the cluster is encoded as a *row* of numbers (see `States`). A *history* is the
+//! sequence of actions that leads to a state.
+//!
 //! The search stores every state, along with the state from which it was first reached. States are
 //! compared in full rather than by hash, so two different states are never confused.
 
@@ -73,6 +76,7 @@ impl VisitedSet {
     }
 }
 
+/// Like [`VisitedSet::row`], for callers that have borrowed the set's other fields.
 fn row<'a>(rows: &'a [u32], row_ends: &[u64], number: u32) -> &'a [u32] {
     let start = if number == 0 { 0 } else { row_ends[number as usize - 1] };
     &rows[start as usize..row_ends[number as usize] as usize]
@@ -153,6 +157,7 @@ impl Search<'_> {
             self.states.actions(&current, &mut actions);
             for &action in &actions {
                 match self.states.next_state(&current, action, &mut successor) {
+                    // The action changes nothing.
                     Ok(false) => {}
                     Ok(true) => {
                         self.reached.steps += 1;
@@ -226,18 +231,19 @@ impl Search<'_> {
     }
 }
 
-/// Returns the actions that lead to a state.
-fn history(states: &mut States, seen: &VisitedSet, mut number: u32) -> Vec<Action> {
+/// Returns the actions that lead to a state. Only each state's parent is stored, so this finds each
+/// action again by trying all of the parent's actions.
+fn history(states: &mut States, visited: &VisitedSet, mut number: u32) -> Vec<Action> {
     let mut path = Vec::new();
     let mut actions = Vec::new();
     let mut successor = Vec::new();
     while number > 0 {
-        let parent = seen.parents[number as usize];
-        let row = seen.row(parent).to_vec();
+        let parent = visited.parents[number as usize];
+        let row = visited.row(parent).to_vec();
         states.actions(&row, &mut actions);
         let action = actions.iter().copied().find(|action| {
             states.next_state(&row, *action, &mut successor).is_ok_and(|changed| changed)
-                && successor == seen.row(number)
+                && successor == visited.row(number)
         });
         path.extend(action);
         number = parent;

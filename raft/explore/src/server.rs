@@ -181,6 +181,7 @@ impl EventContext<'_> {
         }
     }
 
+    /// Passes a message to the core. A request gets the lowest call number that is not in use.
     fn receive(&mut self, packet: &Packet) {
         let io = &mut self.out.server.io;
         let free_call = (0..).find(|call| !io.calls.contains_key(call)).unwrap_or(0);
@@ -206,6 +207,7 @@ impl EventContext<'_> {
         self.perform(effects);
     }
 
+    /// Performs a step's effects. Messages are held back until the writes before them are durable.
     fn perform(&mut self, effects: Vec<Effect>) {
         let earlier_writes = self.out.server.io.unsynced().len();
         for effect in effects {

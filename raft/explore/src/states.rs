@@ -73,15 +73,18 @@ const CHANGE_TIMEOUTS: usize = 10;
 pub(crate) struct States {
     pub(crate) servers: Vec<Server>,
     config: Config,
+    /// Whether heartbeats can arrive. If not, they are all lost.
     heartbeats: bool,
     /// The maximum number of servers that one change adds or removes.
     max_changed_servers: u32,
     /// The maximum number of messages on a link.
     link_capacity: usize,
     server_states: IndexSet<ServerState, FxBuildHasher>,
+    /// The summary of each of the `server_states`, at the same position.
     pub(crate) summaries: Vec<Summary>,
     pub(crate) packets: IndexSet<Packet, FxBuildHasher>,
     histories: IndexSet<History, FxBuildHasher>,
+    /// The cached effect of each event on each server state.
     transitions: HashMap<(u32, EventKey), Transition, FxBuildHasher>,
 }
 
@@ -126,6 +129,7 @@ impl States {
         let (saved, commit_index) = bounds.initial_disks();
         self.histories.insert(History::from_disks(&saved, commit_index));
 
+        // Pack the limits into the budget: four bits each, and so eight to a number.
         let mut row = vec![0; SERVERS_OFFSET];
         for (index, key) in BUDGETS.iter().enumerate() {
             row[BUDGET_OFFSET + index / 8] |= (bounds.get(key) as u32) << (4 * (index % 8));
@@ -262,6 +266,7 @@ impl States {
 
         let after = transition.server;
         let deliverable = transition.deliverable.clone();
+        // Omit an action without an effect. A failed call always has one: it marks its message.
         if after == before && deliverable.is_empty() && !matches!(key, EventKey::Fails(_)) {
             return Ok(false);
         }
@@ -303,14 +308,19 @@ impl States {
                 (server as usize, EventKey::Server(action))
             }
             Action::Deliver(index) | Action::Duplicate(index) | Action::Fail(index) => {
-                self.message(next, action, index)
+                self.message_event(next, action, index)
             }
         }
     }
 
     /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from
     /// those in flight unless the action keeps it there.
-    fn message(&mut self, next: &mut Vec<u32>, action: Action, index: u8) -> (usize, EventKey) {
+    fn message_event(
+        &mut self,
+        next: &mut Vec<u32>,
+        action: Action,
+        index: u8,
+    ) -> (usize, EventKey) {
         let offset = SERVERS_OFFSET + self.servers.len() + index as usize;
         let number = next[offset];
         let to = self.packet(number).to;
@@ -499,7 +509,8 @@ fn timer_budget_index(timer: Timer) -> usize {
     }
 }
 
-/// Returns how many more actions of a kind are allowed. Each number holds eight such counts.
+/// Returns how many more actions of a kind are allowed. Each number of the budget holds eight
+/// counts of four bits.
 fn remaining(row: &[u32], index: usize) -> u32 {
     row[BUDGET_OFFSET + index / 8] >> (4 * (index % 8)) & 15
 }

@@ -1,4 +1,5 @@
-//! The facts about a server state that an exploration needs, computed once per state.
+//! The facts about one server's state that an exploration needs to list the possible actions and to
+//! check safety. Many cluster states contain the same server state, so they are computed only once.
 
 use crate::properties::View;
 use crate::server::ServerState;

@@ -1,9 +1,13 @@
-//! Replays incarnations of servers alone, each in a new process, and compares their answers with
-//! those in the run. They differ if a core keeps anything outside the server, or reads a clock.
+//! Detects hidden state in a student's Raft core that runs as a separate program. One process hosts
+//! all servers of a test, so they could share memory, which real servers cannot.
 //!
-//! After a failure, the last incarnations are replayed, so that the report does not blame Raft for
-//! what shared state has caused. After a pass, a sample is, which the core cannot predict in the
-//! grader.
+//! An *incarnation* is one server from a start to a crash. The audit sends the lines that an
+//! incarnation received to a new process, and compares the answers with those in the run. They
+//! differ if the core keeps anything outside the server, or reads a clock.
+//!
+//! After a failed run, the last incarnations are replayed, so that the report does not blame Raft
+//! for what shared state has caused. A random sample is replayed after passing runs too. In the
+//! grader, the core cannot predict that sample.
 
 use crate::exchange::{self, Breach, Exchange, ask};
 use crate::process::{self, Process};
@@ -17,6 +21,7 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
+/// The number of latest incarnations that are replayed after a failed run.
 const MAX_AFTER_FAILURE: usize = 10;
 /// The largest sample. It applies to `--apart`.
 const MAX_SAMPLE: usize = 64;
@@ -26,15 +31,17 @@ const MAX_SAMPLE: usize = 64;
 pub(crate) struct Incarnation {
     pub(crate) me: Server,
     is_restarted: bool,
+    /// The lines that it has received, and its answers.
     pub(crate) history: Vec<Rc<Exchange>>,
 }
 
 /// The incarnations of this thread's run that may be replayed.
 #[derive(Default)]
 struct Candidates {
+    /// The number of incarnations that have ended.
     count: u64,
     latest: VecDeque<Rc<Incarnation>>,
-    /// Sorted by their random ranks.
+    /// A random sample, sorted by each incarnation's random rank.
     sample: Vec<(f64, Rc<Incarnation>)>,
 }
 
@@ -94,24 +101,26 @@ impl Incarnation {
         let is_repeatable = self.replay_alone()?.is_some_and(|second| {
             second.step == first.step && second.replayed.digest == first.replayed.digest
         });
-        let expected = if is_repeatable { ALONE_AGREES } else { ALONE_DIFFERS };
+        let expected = if is_repeatable { SHARED_STATE_ADVICE } else { NONDETERMINISM_ADVICE };
         Err(first.describe("when it was replayed alone in a new process", expected))
     }
 }
 
-const ALONE_AGREES: &str = "A server's answers should depend only on the lines about it. Two such \
-                            replays agree, so look for memory that servers share or that survives \
-                            a crash: a global, a static field, or in Python a class attribute.";
-const ALONE_DIFFERS: &str = "A server's answers should depend only on the lines about it. Two such \
-                             replays differ too, so look for a clock, random numbers, threads, or \
-                             a loop whose order depends on hashes or addresses.";
-const COPY_DIFFERS: &str = "A server's answers should depend only on the lines about it. Look for \
-                            memory that servers share, a clock, random numbers, or a loop whose \
-                            order depends on hashes or addresses.";
+const SHARED_STATE_ADVICE: &str = "\
+    A server's answers should depend only on the lines about it. Two such replays agree, so look \
+    for memory that servers share or that survives a crash: a global, a static field, or in \
+    Python a class attribute.";
+const NONDETERMINISM_ADVICE: &str = "\
+    A server's answers should depend only on the lines about it. Two such replays differ too, so \
+    look for a clock, random numbers, threads, or a loop whose order depends on hashes or \
+    addresses.";
+const COPY_ADVICE: &str = "\
+    A server's answers should depend only on the lines about it. Look for memory that servers \
+    share, a clock, random numbers, or a loop whose order depends on hashes or addresses.";
 
 impl Difference {
     pub(crate) fn in_same_process(&self) -> Breach {
-        self.describe("when a new server was given the same lines", COPY_DIFFERS)
+        self.describe("when a new server was given the same lines", COPY_ADVICE)
     }
 
     fn describe(&self, circumstances: &str, expected: &'static str) -> Breach {
@@ -135,7 +144,9 @@ impl Candidates {
         self.latest.push_front(incarnation.clone());
         self.latest.truncate(MAX_AFTER_FAILURE);
 
-        // Weighted sampling without replacement (Efraimidis and Spirakis, 2006).
+        // Give the incarnation a pseudo-random rank, and keep the lowest ranks as the sample. More
+        // steps tend to give a lower rank: this is weighted sampling (Efraimidis and Spirakis,
+        // 2006).
         let mut hasher = DefaultHasher::new();
         let steps = incarnation.history.len();
         (external::sample(), scenario::running(), self.count, steps).hash(&mut hasher);
@@ -159,7 +170,7 @@ pub(crate) fn review(run: &FinishedRun) -> Option<Ending> {
         Sample::All => MAX_SAMPLE,
         Sample::Secret(_) if run.is_seeded => 1,
         Sample::Secret(_) => 4,
-        // A class attribute shows in any run, so students need not wait for more.
+        // For students, check one seed per test. Shared state usually shows in any run.
         _ if run.seed.is_multiple_of(SEEDS) => 1,
         _ => 0,
     };

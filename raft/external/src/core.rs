@@ -1,7 +1,11 @@
-//! A server in the program.
+//! Makes a server in an external *program*, which is a student's Raft in another language, look
+//! like a Rust core. Each input becomes a *line* of JSON, and the program's answer becomes effects.
+//! An answer that violates the protocol is a [`Breach`], and ends the run.
 //!
-//! Searches copy servers. A copy shares its original's instance until one of them is stepped. If the
-//! program cannot copy a server, a new one is given the same lines, which is slower.
+//! The program hosts many servers, each an [`Instance`] with an ID. Exhaustive tests clone cores,
+//! so cloning is lazy: a clone shares the original's instance until one of them is stepped. The
+//! program is then asked to copy the instance. If it cannot, a new instance is given all the same
+//! lines, which is slower.
 
 use crate::audit::{self, Incarnation};
 use crate::exchange::{self, Breach, Exchange, ask};
@@ -23,7 +27,7 @@ use std::rc::Rc;
 /// A report shows this many characters of a string among a server's fields.
 const MAX_SHOWN_CHARS: usize = 24;
 
-const SAME_STEP: &str =
+const SAME_STEP_ADVICE: &str =
     "It should answer a request or a proposal in the step in which it arrives, and in no other.";
 
 thread_local! {
@@ -38,7 +42,7 @@ pub(crate) fn release_process() {
     }
 }
 
-/// A server in a process.
+/// A server inside a process of the program, identified by the IDs of both.
 struct Instance {
     process: u64,
     id: u64,
@@ -57,8 +61,10 @@ impl Drop for Instance {
     }
 }
 
+/// The handle to one server in the program, with the state that it last reported.
 #[derive(Clone)]
 pub(crate) struct Core {
+    /// The server's ID, and all lines and answers since it started.
     incarnation: Incarnation,
     /// `None` only before the first line.
     instance: RefCell<Option<Rc<Instance>>>,
@@ -114,7 +120,7 @@ impl Core {
         };
         if matches!(line, Line::Propose { .. }) && !answer.effects.iter().any(is_answer) {
             let sentence = "The core answered `propose` with neither `accept` nor `refuse`.";
-            self.fail(exchange.breach(sentence.to_owned(), SAME_STEP), line);
+            self.fail(exchange.breach(sentence.to_owned(), SAME_STEP_ADVICE), line);
         }
 
         for effect in answer.effects {
@@ -123,14 +129,15 @@ impl Core {
                 Err(Misplaced { effect, line_type }) => {
                     let sentence =
                         format!("The core's answer has `{effect}` without a `{line_type}`.");
-                    self.fail(exchange.breach(sentence, SAME_STEP), line)
+                    self.fail(exchange.breach(sentence, SAME_STEP_ADVICE), line)
                 }
             }
         }
         self.check_log(&exchange);
     }
 
-    /// Ends the run. If the program has exited, first checks whether it also does so alone.
+    /// Ends the run. If the program has exited, first checks whether a new process with only this
+    /// server answers the same lines, which would point to state that servers share.
     fn fail(&self, mut breach: Breach, line: &Line) -> ! {
         if breach.is_final_exit() && self.incarnation.answers_alone(line) {
             let finding = "In a new process, this server answers the same lines. Look for memory \
@@ -282,7 +289,8 @@ impl Core {
     }
 }
 
-/// An effect that answers a type of line that the step did not have.
+/// An effect that is valid only in the answer to another type of line, such as a `reply` to a
+/// timer.
 struct Misplaced {
     effect: &'static str,
     line_type: &'static str,
@@ -355,23 +363,25 @@ impl fmt::Debug for Core {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A report without fields is better than a run that ends differently when it is repeated.
         let fields = self.inspect().unwrap_or(Value::Null);
-        write!(out, "Core {:?}", Shown(&fields))
+        write!(out, "Core {:?}", DebugJson(&fields))
     }
 }
 
-struct Shown<'a>(&'a Value);
+/// Formats JSON in the style of `Debug`, with long strings shortened.
+struct DebugJson<'a>(&'a Value);
 
-impl fmt::Debug for Shown<'_> {
+impl fmt::Debug for DebugJson<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            Value::Array(items) => out.debug_list().entries(items.iter().map(Shown)).finish(),
+            Value::Array(items) => out.debug_list().entries(items.iter().map(DebugJson)).finish(),
             Value::Object(fields) => {
-                // Reports summarize a list of entries by their first field.
+                // Put `term` first, because reports summarize a list of entries by their first
+                // field.
                 let mut fields = Vec::from_iter(fields);
                 fields.sort_by_key(|(name, _)| *name != "term");
                 let mut map = out.debug_map();
                 for (name, value) in fields {
-                    map.entry(&format_args!("{}", name.escape_debug()), &Shown(value));
+                    map.entry(&format_args!("{}", name.escape_debug()), &DebugJson(value));
                 }
                 map.finish()
             }

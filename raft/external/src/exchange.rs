@@ -1,4 +1,8 @@
-//! Sends a line to the program and reads its answer. If that goes wrong, the report quotes both.
+//! Sends a line of JSON to the *program*, which is a student's Raft core in another language, and
+//! reads its answer.
+//!
+//! A missing or invalid answer is a [`Breach`] of the protocol. It fails the run, with a report
+//! that quotes the line, the answer and the program's standard error.
 
 use crate::monitor::{Hang, MAX_ERROR_BYTES};
 use crate::process::{MAX_LINE_BYTES, NoAnswer, Process};
@@ -13,8 +17,9 @@ const MAX_QUOTE_BYTES: usize = 480;
 /// A report quotes this many lines from the start of standard error, and from its end.
 const FIRST_ERROR_LINES: usize = 8;
 const LAST_ERROR_LINES: usize = 4;
-const SHAPE: &str = "It should answer each line with one line of JSON, as labs/book/src/\
-                     core-protocol.md describes, and print everything else to standard error.";
+const FORMAT_ADVICE: &str = "\
+    It should answer each line with one line of JSON, as labs/book/src/core-protocol.md \
+    describes, and print everything else to standard error.";
 
 /// A line and its answer.
 pub(crate) struct Exchange {
@@ -22,7 +27,7 @@ pub(crate) struct Exchange {
     pub(crate) line: String,
     /// The start of the answer.
     pub(crate) answer: String,
-    /// A hash of all that the answer means.
+    /// A hash of the answer's effects, state and error, with which replays are compared.
     pub(crate) digest: u64,
 }
 
@@ -32,7 +37,7 @@ pub(crate) struct Breach {
     expected: &'static str,
     quotes: Vec<Quote>,
     /// Whether the machine could have caused it, for example by running out of memory.
-    may_be_machine: bool,
+    may_be_machine_fault: bool,
     /// All that the program has written to standard error in this exchange.
     errors: String,
 }
@@ -41,14 +46,22 @@ impl Exchange {
     /// Returns a breach that quotes this exchange.
     pub(crate) fn breach(&self, sentence: String, expected: &'static str) -> Breach {
         let quotes = vec![Quote::new("sent", excerpt(&self.line))];
-        let breach =
-            Breach { sentence, expected, quotes, may_be_machine: false, errors: String::new() };
+        let breach = Breach {
+            sentence,
+            expected,
+            quotes,
+            may_be_machine_fault: false,
+            errors: String::new(),
+        };
         breach.quoting("answer", &self.answer)
     }
 
     pub(crate) fn missing_field(&self, name: &str) -> Breach {
         let line_type = line_type(&self.line);
-        self.breach(format!("The core's answer to `{line_type}` has no field `{name}`."), SHAPE)
+        self.breach(
+            format!("The core's answer to `{line_type}` has no field `{name}`."),
+            FORMAT_ADVICE,
+        )
     }
 }
 
@@ -60,9 +73,10 @@ impl Breach {
         self
     }
 
-    /// Returns how the run ends, unless it has to be repeated first.
+    /// Converts the breach into the run's ending. If the machine may be at fault and this is the
+    /// first attempt, abandons the run instead, so that it is retried.
     pub(crate) fn into_ending(self) -> Ending {
-        if self.may_be_machine && !external::is_retry() {
+        if self.may_be_machine_fault && !external::is_retry() {
             external::give_up(self.sentence);
         }
         external::breach(self.sentence, self.expected, &self.quotes)
@@ -76,9 +90,10 @@ impl Breach {
 
     /// Returns whether the program has exited in a run that will not be repeated.
     pub(crate) fn is_final_exit(&self) -> bool {
-        self.may_be_machine && external::is_retry()
+        self.may_be_machine_fault && external::is_retry()
     }
 
+    /// Ends the run. After an exit, first adds the program's standard error to the trace.
     pub(crate) fn end_run(self) -> ! {
         if self.is_final_exit() {
             labrpc::print(format_args!("{}", self.errors), true);
@@ -112,6 +127,7 @@ pub(crate) fn start_process() -> Result<Process, Breach> {
     result.map(|()| process)
 }
 
+/// Exchanges `hello`, checks the version, and notes whether the program can copy servers.
 fn greet(process: &mut Process) -> Result<(), Breach> {
     let (exchange, answer) = ask(process, None, Line::Hello { version: VERSION }.to_json())?;
     process.can_copy = answer.can_copy;
@@ -173,7 +189,7 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
     if !bytes.trim_ascii_start().starts_with(b"{") {
         let what = if exchange.answer.is_empty() { "an empty line" } else { "other text" };
         let sentence = format!("The core printed {what} in place of its answer to `{line_type}`.");
-        return exchange.breach(sentence, SHAPE);
+        return exchange.breach(sentence, FORMAT_ADVICE);
     }
 
     // Remove the position from the message, because it would make equal mistakes look different.
@@ -181,7 +197,7 @@ fn malformed(exchange: &Exchange, bytes: &[u8], error: serde_json::Error) -> Bre
     let problem = message.split(" at line ").next().unwrap_or_default();
     let problem = excerpt(&problem.replace("unknown variant", "unknown value"));
     let sentence = format!("The core's answer to `{line_type}` is invalid: {problem}.");
-    let breach = exchange.breach(sentence, SHAPE);
+    let breach = exchange.breach(sentence, FORMAT_ADVICE);
 
     // If the mistake is beyond the quoted part, also quote the bytes before it.
     if error.column() <= MAX_QUOTE_BYTES {
@@ -213,11 +229,13 @@ fn unanswered(exchange: &Exchange, reason: NoAnswer) -> Breach {
             format!("wrote over {} MiB to standard error", MAX_ERROR_BYTES >> 20),
             "It should print less. The core may be in an endless loop.",
         ),
-        NoAnswer::TooLong => (format!("wrote a line of {} MiB", MAX_LINE_BYTES >> 20), SHAPE),
+        NoAnswer::TooLong => {
+            (format!("wrote a line of {} MiB", MAX_LINE_BYTES >> 20), FORMAT_ADVICE)
+        }
     };
     let sentence = format!("The core {what} before it had answered `{line_type}`.");
-    let may_be_machine = matches!(reason, NoAnswer::Exited(_));
-    Breach { may_be_machine, ..exchange.breach(sentence, expected) }
+    let may_be_machine_fault = matches!(reason, NoAnswer::Exited(_));
+    Breach { may_be_machine_fault, ..exchange.breach(sentence, expected) }
 }
 
 /// Quotes standard error. Python says why it stopped at the end, and Go at the start.

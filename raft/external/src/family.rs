@@ -1,4 +1,9 @@
-//! Starts a program so that none of its processes outlives the test program, even if that is killed.
+//! Starts a program so that none of its processes outlives the test program, even if that is
+//! killed.
+//!
+//! On Unix, the program joins the process group of a *guard*: a shell that waits for its standard
+//! input to close, and then kills the whole group. Only the test program holds the other end of
+//! that pipe, so the system closes it however the test program ends.
 
 use std::io;
 use std::process::{Child, Command};
@@ -6,8 +11,7 @@ use std::process::{Child, Command};
 /// A program and all processes that it starts.
 pub(crate) struct Family {
     pub(crate) program: Child,
-    /// Leads their process group, and kills it as soon as its standard input is closed. The system
-    /// does that even if the test program is killed.
+    /// The shell that leads the process group.
     #[cfg(unix)]
     guard: Child,
 }
@@ -18,6 +22,7 @@ impl Family {
         use std::os::unix::process::CommandExt;
         use std::process::Stdio;
 
+        // `read` returns when standard input is closed, and `kill 0` signals the shell's own group.
         let mut guard = Command::new("/bin/sh");
         guard.args(["-c", "read line; kill -s KILL 0"]).process_group(0);
         let mut guard =

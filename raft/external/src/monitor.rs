@@ -1,5 +1,6 @@
-//! Stops programs that do not answer. A run's own thread is blocked meanwhile, and has no real
-//! clock.
+//! Kills a *program*, which is a student's Raft core in another language, if it does not answer a
+//! line. The thread that sent the line is blocked and has no real clock, so a separate monitor
+//! thread checks all programs periodically.
 //!
 //! A busy machine never causes a verdict: a program is stopped for the CPU time that it has used,
 //! or because it was asleep at every check. In all other cases, the watchdog abandons the run.
@@ -17,6 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_CHECKS: u32 = 2;
 /// The CPU time that a sleeping program may use between two checks, for its runtime's timers.
 const MAX_IDLE_CPU_MS: u64 = 10;
+/// A program that writes more than this to standard error is stopped.
 pub(crate) const MAX_ERROR_BYTES: u64 = 256 << 20;
 
 /// How long a program may take for a line.
@@ -29,16 +31,20 @@ struct Limit {
 const STEP_LIMIT: Limit = Limit { cpu_ms: 3_000, sleeping_checks: 50 };
 /// The first line includes the start of the program, and the compiler in the case of `go run`.
 const START_LIMIT: Limit = Limit { cpu_ms: 60_000, sleeping_checks: 100 };
-/// Applies to a type of line once it has hung, or a hundred tests would each wait for seconds.
-const KNOWN_LIMIT: Limit = Limit { cpu_ms: 500, sleeping_checks: 5 };
+/// Applies to a type of line on which a program has already hung. Otherwise a hundred tests would
+/// each wait for seconds.
+const REPEAT_HANG_LIMIT: Limit = Limit { cpu_ms: 500, sleeping_checks: 5 };
 
 static WATCHES: Mutex<Vec<Weak<Watch>>> = Mutex::new(Vec::new());
 
 /// Why a program was stopped.
 #[derive(Clone, Copy)]
 pub(crate) enum Hang {
+    /// It has used up its CPU time.
     Loop,
+    /// It was asleep at too many checks in a row.
     Asleep,
+    /// It has written too much to standard error.
     Flood,
 }
 
@@ -46,6 +52,7 @@ pub(crate) enum Hang {
 pub(crate) struct Watch {
     family: Mutex<Family>,
     pid: Pid,
+    /// The program's standard error.
     errors: File,
     wait: Mutex<Wait>,
 }
@@ -55,6 +62,7 @@ pub(crate) struct Watch {
 struct Wait {
     is_active: bool,
     line_type: String,
+    /// The number of checks since the line was sent.
     checks: u32,
     sleeping_checks: u32,
     /// The program's CPU time at the first measurement.
@@ -126,7 +134,7 @@ impl Watch {
         }
 
         let limit = match wait.line_type.as_str() {
-            line_type if hung_types.contains(line_type) => KNOWN_LIMIT,
+            line_type if hung_types.contains(line_type) => REPEAT_HANG_LIMIT,
             "hello" => START_LIMIT,
             _ => STEP_LIMIT,
         };
@@ -140,6 +148,7 @@ impl Watch {
 }
 
 impl Wait {
+    /// Adds a measurement, and returns how the program hangs if it has exceeded the limit.
     fn find_hang(&mut self, usage: &Usage, limit: Limit) -> Option<Hang> {
         let first = self.first_cpu_ms.unwrap_or(usage.cpu_ms);
         let previous = self.last_cpu_ms.unwrap_or(usage.cpu_ms);

@@ -1,4 +1,6 @@
-//! A running program, and the pool that keeps it between the runs of a test.
+//! A running process of a student's Raft core in another language, which reads lines on standard
+//! input and answers on standard output. Starting one is slow, so a pool keeps processes between
+//! the runs of a test.
 
 use crate::family::Family;
 use crate::monitor::{Hang, Watch};
@@ -17,17 +19,19 @@ static POOL: Mutex<Vec<Process>> = Mutex::new(Vec::new());
 /// IDs are unique across processes, so a stale one never names another server.
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
+/// Returns a new ID for a process or a server.
 pub(crate) fn new_id() -> u64 {
     NEXT_ID.fetch_add(1, Ordering::Relaxed)
 }
 
 pub(crate) struct Process {
     pub(crate) id: u64,
-    /// The test that started it. No other uses it, so it cannot reveal a secret test's inputs.
+    /// The test that started the process. No other test uses it, so that the process cannot reveal
+    /// a secret test's inputs in a public test's report.
     test: Option<&'static str>,
-    /// Whether it answers `copy`.
+    /// Whether the program supports the `copy` line, which duplicates a server.
     pub(crate) can_copy: bool,
-    /// The servers that it still has to be told to stop.
+    /// The IDs of dropped servers, for which a `stop` line has yet to be sent.
     pub(crate) unused_servers: Vec<u64>,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
@@ -44,6 +48,7 @@ pub(crate) enum NoAnswer {
 }
 
 impl Process {
+    /// Starts `command` in the workspace root, without a shell.
     pub(crate) fn spawn(command: &str) -> io::Result<Process> {
         let words = shlex::split(command).unwrap_or_default();
         let Some((program, arguments)) = words.split_first() else {
@@ -92,7 +97,7 @@ impl Process {
         drop(oldest);
     }
 
-    /// Writes a line and reads the answer. `answer` also receives an incomplete one.
+    /// Writes a line, and reads the answer into `answer`, even if it is incomplete.
     pub(crate) fn exchange(&mut self, line: &str, answer: &mut Vec<u8>) -> Result<(), NoAnswer> {
         self.watch.begin(line);
         // A program that has exited may have left an answer, which the report should quote.

@@ -1,5 +1,9 @@
-//! The lines of the protocol. They are separate from the core's types, so that a change to those
-//! cannot change a released format.
+//! The lines of JSON that the tests (the *kit*) exchange with a student's Raft core in another
+//! language (the *program*). The kit sends a [`Line`], and the program replies with an [`Answer`].
+//! `labs/book/src/core-protocol.md` documents each field.
+//!
+//! These types mirror those in `raft::core`, so that a change to those cannot change a released
+//! format.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raft::core::{self, Index, Ms, Server, Term};

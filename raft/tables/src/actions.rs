@@ -1,4 +1,6 @@
-//! The steps that rows are made of: exchanges of messages, elections, commands and changes.
+//! The steps that test cases (*rows*) are made of: exchanges of messages, elections, commands and
+//! membership changes. Nothing happens in a [`Cluster`] unless one of these steps delivers a
+//! message, fires a timer or lets time pass.
 
 use crate::cluster::{Cluster, Packet};
 use crate::service::command;
@@ -16,7 +18,8 @@ const MAX_ATTEMPTS: u32 = 3;
 const MAX_HEARTBEATS: u32 = 40;
 
 pub(crate) type Condition<'a> = &'a dyn Fn(&Cluster) -> bool;
-/// Whether a condition was met in time, unless the row has failed.
+/// `Ok(true)` if a condition was met in time, `Ok(false)` if not, and an error if a check failed
+/// meanwhile.
 pub(crate) type Reached = Result<bool, Expectation>;
 
 impl Cluster {
@@ -120,7 +123,7 @@ impl Cluster {
     pub(crate) fn forget_leader(&mut self, servers: Set) -> ScenarioResult {
         let in_flight = std::mem::take(&mut self.world.packets);
         for server in servers.iter() {
-            // A quorum may have replied before the first check.
+            // Fire the quorum check twice, because the first one may still count earlier replies.
             for _ in 0..2 {
                 if self.is_leader(server) {
                     self.fire(server, Timer::Quorum)?;
@@ -151,7 +154,8 @@ impl Cluster {
             })? {
                 return Ok(true);
             }
-            // The next attempt would be the same.
+            // Retry only if the term has changed. Otherwise the next attempt would fail in the same
+            // way.
             if self.state(candidate).term == term {
                 break;
             }
@@ -222,7 +226,8 @@ impl Cluster {
         })
     }
 
-    /// Passes a server a snapshot of everything that it has delivered. It takes three chunks.
+    /// Passes a server a snapshot of everything that it has delivered. Its 1,200 bytes take three
+    /// chunks of the usual 512 bytes.
     pub(crate) fn snapshot(&mut self, server: Server) -> ScenarioResult {
         self.snapshot_bytes(server, 1_200)
     }

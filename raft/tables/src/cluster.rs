@@ -1,4 +1,5 @@
-//! The servers of a row: cores that are stepped directly, their timers, and their messages.
+//! A small Raft cluster for one test case (*row*). It steps the servers' cores directly, and holds
+//! their timers, disks and messages. The row decides when each message arrives.
 //!
 //! Messages take no time, nor do syncs unless a row asks for that, and nothing is random. A cluster
 //! without a trace can be forked, so rows share the steps that they have in common.
@@ -55,6 +56,7 @@ impl Answers {
     }
 }
 
+/// A server's environment: everything except its core.
 #[derive(Clone, Default)]
 struct Node {
     /// When each of the [`TIMERS`] fires, if it is running.
@@ -109,7 +111,7 @@ pub(crate) struct World {
     pub(crate) change: Option<(Server, Members)>,
     /// The IDs of the requests that servers have not answered yet.
     pub(crate) unanswered: Vec<(Server, u64)>,
-    /// Empty if there is a trace. A fork copies a core only when it steps it.
+    /// The cores, unless the trace owns them. A fork shares each core until it steps it.
     cores: Vec<Rc<TestedCore>>,
     nodes: Vec<Node>,
     /// The calls that will be reported as failed, and when.
@@ -119,10 +121,11 @@ pub(crate) struct World {
     last_reply: Option<Box<Packet>>,
 }
 
-/// The messages since the last timer or request.
+/// Counts the messages since the last timer or request, to detect an exchange that never ends.
 #[derive(Clone, Copy, Default)]
 struct Burst {
     count: u32,
+    /// The highest offset of a snapshot chunk so far.
     furthest_chunk: u64,
 }
 
@@ -141,6 +144,7 @@ impl Burst {
 pub(crate) struct Cluster {
     pub(crate) world: World,
     pub(crate) config: Rc<Config>,
+    /// Present if the row is recorded for the judge. The trace then owns the cores.
     pub(crate) trace: Option<Trace>,
     /// An empty buffer for the next step.
     effects: Vec<Effect>,
@@ -483,12 +487,13 @@ impl Cluster {
         effects: &mut Vec<Effect>,
         mut request: Option<Packet>,
     ) -> Option<PendingSync> {
-        // If earlier steps still wait for a sync, start with a write that stands for theirs.
+        // `release` holds back messages until the writes before them are synced. If earlier steps
+        // still wait for a sync, register one write that stands for theirs.
         let mut release = Release::default();
         if self.world.nodes[position(me)].syncs.as_ref().is_some_and(|syncs| !syncs.is_empty()) {
             release.wrote();
         }
-        let inherited = release.last_write();
+        let earlier_write = release.last_write();
         let has_disks = self.has_disks();
         for effect in effects.drain(..) {
             let node = &mut self.world.nodes[position(me)];
@@ -528,7 +533,7 @@ impl Cluster {
         }
 
         // Collect the messages that are held back. They are sent when the sync completes.
-        let has_written = release.last_write() != inherited;
+        let has_written = release.last_write() != earlier_write;
         release.synced(release.last_write());
         let messages = Vec::from_iter(std::iter::from_fn(|| release.pop()));
         if !has_written && messages.is_empty() {

@@ -1,4 +1,7 @@
 //! Explains why two servers never stop exchanging messages, from the last request and its reply.
+//!
+//! A leader and a follower that keep answering each other without making progress are a common bug.
+//! The last exchange usually shows which of them is at fault.
 
 use raft::core::{AppendArgs, InstallArgs, InstallReply, Log, Rep, Req, Server};
 

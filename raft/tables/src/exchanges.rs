@@ -1,7 +1,9 @@
-//! A new leader brings a follower up to date, whatever the follower's log, and whatever happens to
-//! any two of its first messages. This makes the follower send every kind of reply and hint.
+//! Tests that a new leader brings a follower up to date, whatever the follower's log, and whatever
+//! happens to any two of the leader's first messages. This makes the follower send every kind of
+//! reply and hint. Each combination of logs and faults is one test case (*row*).
 //!
-//! s3 elects s1, and is then cut off, so each commit depends on what s1 believes about s2.
+//! s1 is the leader and s2 the follower. s3 votes for s1 and is then cut off, so each commit
+//! depends on what s1 believes about s2.
 
 use crate::cluster::{Cluster, Packet, Past};
 use crate::service::{Service, command};
@@ -11,13 +13,15 @@ use raft::core::{Config, Entry, Hard, Index, Log, Rep, Role, Saved, Snap, Term, 
 use raft::stepping::Message;
 use scenario::{Expectation, ScenarioResult};
 
-/// Faults hit the messages with entries, a commit index or a chunk, up to this one.
-const LAST_MESSAGE: u32 = 4;
+/// Faults affect only the first few replication messages, which are those with entries, a commit
+/// index or a snapshot chunk.
+const LAST_FAULTY_MESSAGE: u32 = 4;
 /// The number of later messages that overtake a delayed one.
 const DELAY: u32 = 2;
 /// The number of times that the leader gets a heartbeat timeout while nothing is in flight.
 const MAX_HEARTBEATS: u32 = 3;
 
+/// What happens to a replication message. [`Case::describe`] has a sentence for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Lost,
@@ -31,7 +35,7 @@ enum Fault {
 
 /// A fault, and the number of the replication message that it hits, from 1 on.
 #[derive(Clone, Copy)]
-struct Hit {
+struct PlannedFault {
     message: u32,
     fault: Fault,
 }
@@ -43,11 +47,12 @@ struct Case {
     follower: &'static [Term],
     /// The last entry that the leader's snapshot covers.
     snapshot: Index,
-    faults: [Option<Hit>; 2],
+    faults: [Option<PlannedFault>; 2],
 }
 
 /// A message that the network holds back.
-struct Held {
+struct DelayedMessage {
+    /// It is released after the replication message with this number.
     until_message: u32,
     fault: Fault,
     packet: Packet,
@@ -82,15 +87,15 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
 }
 
 /// Returns all combinations of up to two faults, those with fewer faults first.
-fn fault_patterns(part: Part) -> Vec<[Option<Hit>; 2]> {
+fn fault_patterns(part: Part) -> Vec<[Option<PlannedFault>; 2]> {
     let mut kinds =
         vec![Fault::Lost, Fault::ReplyLost, Fault::Delayed, Fault::ReplyOverdue, Fault::Repeated];
     if part == Part::Snapshots {
         kinds.extend([Fault::Restart, Fault::NewSnapshot]);
     }
     let mut singles = Vec::new();
-    for message in 1..=LAST_MESSAGE {
-        singles.extend(kinds.iter().map(|&fault| Hit { message, fault }));
+    for message in 1..=LAST_FAULTY_MESSAGE {
+        singles.extend(kinds.iter().map(|&fault| PlannedFault { message, fault }));
     }
 
     let mut patterns = vec![[None, None]];
@@ -146,7 +151,7 @@ impl Case {
         }
         text += &format!(", and s2 from the terms {:?}.", self.follower);
 
-        for Hit { message: number, fault } in self.faults.into_iter().flatten() {
+        for PlannedFault { message: number, fault } in self.faults.into_iter().flatten() {
             let message = format!("replication message {number}");
             text += &match fault {
                 Fault::Lost => format!(" The network loses {message}."),
@@ -178,10 +183,10 @@ impl Case {
 
     /// Exchanges messages until all faults have happened, or the leader has nothing left to send.
     fn exchange_with_faults(self, cluster: &mut Cluster) -> ScenarioResult {
-        let mut held: Vec<Held> = Vec::new();
+        let mut delayed: Vec<DelayedMessage> = Vec::new();
         let mut count = 0;
         let mut heartbeats = 0;
-        while count < LAST_MESSAGE + DELAY && heartbeats < MAX_HEARTBEATS {
+        while count < LAST_FAULTY_MESSAGE + DELAY && heartbeats < MAX_HEARTBEATS {
             let Some(packet) = cluster.world.packets.pop_front() else {
                 heartbeats += 1;
                 cluster.fail_lost_calls()?;
@@ -191,16 +196,16 @@ impl Case {
 
             if packet.to == S2 && packet.message.request().replicates() {
                 count += 1;
-                held.extend(self.send(cluster, packet, count)?);
+                delayed.extend(self.send(cluster, packet, count)?);
             } else {
-                deliver_to_leader(cluster, packet)?;
+                deliver_and_probe(cluster, packet)?;
             }
-            for message in held.extract_if(.., |message| message.until_message <= count) {
+            for message in delayed.extract_if(.., |message| message.until_message <= count) {
                 message.release(cluster)?;
             }
         }
 
-        for message in held {
+        for message in delayed {
             message.release(cluster)?;
         }
         Ok(())
@@ -212,9 +217,10 @@ impl Case {
         cluster: &mut Cluster,
         request: Packet,
         number: u32,
-    ) -> Result<Option<Held>, Expectation> {
+    ) -> Result<Option<DelayedMessage>, Expectation> {
         let mut faults = self.faults.into_iter().flatten();
-        let Some(Hit { fault, .. }) = faults.find(|hit| hit.message == number) else {
+        let Some(PlannedFault { fault, .. }) = faults.find(|planned| planned.message == number)
+        else {
             cluster.deliver(request)?;
             return Ok(None);
         };
@@ -250,11 +256,11 @@ impl Case {
                 intercept_reply(cluster, request)?.pop()
             }
         };
-        Ok(packet.map(|packet| Held { until_message: number + DELAY, fault, packet }))
+        Ok(packet.map(|packet| DelayedMessage { until_message: number + DELAY, fault, packet }))
     }
 }
 
-impl Held {
+impl DelayedMessage {
     fn release(self, cluster: &mut Cluster) -> ScenarioResult {
         match self.fault {
             Fault::ReplyOverdue => cluster.deliver_overdue(self.packet),
@@ -281,9 +287,10 @@ fn intercept_reply(cluster: &mut Cluster, request: Packet) -> Result<Vec<Packet>
     Ok(cluster.world.packets.drain(in_flight..).collect())
 }
 
-/// Delivers a message. If it proves nothing new about the log of s2, a command follows, because
-/// that makes a leader look for entries to commit.
-fn deliver_to_leader(cluster: &mut Cluster, packet: Packet) -> ScenarioResult {
+/// Delivers a message that no fault affects. After a refusal from s2, proposes a command. That
+/// makes the leader look for entries to commit, which exposes one that counts a refusal as
+/// progress.
+fn deliver_and_probe(cluster: &mut Cluster, packet: Packet) -> ScenarioResult {
     let is_refusal = match packet.message {
         Message::Reply(_, Rep::Append(reply)) => !reply.success,
         Message::Reply(_, Rep::Install(reply)) => !reply.installed,

@@ -1,6 +1,9 @@
-//! One story for each part, told with every cluster size, with large data and with large numbers.
+//! Tests Raft with extreme values: every cluster size, large commands and snapshots, and terms,
+//! indexes and IDs that overflow 16 or 32 bits.
 //!
-//! A row differs from an ordinary one in a single way, which its description names.
+//! Each part of the course has one *story*, a fixed sequence of elections, commands and failures
+//! ([`Story::play`]). Each test case (*row*) plays that story with one kind of value made extreme.
+//! A *burst* is five commands of different sizes that are proposed at once.
 
 use crate::cluster::{Cluster, Past};
 use crate::service::{Service, command};
@@ -16,6 +19,7 @@ const OUTAGE_MS: u64 = 2_000;
 /// The values at which a number that is stored in too few bits overflows.
 const BOUNDARIES: [u64; 2] = [1 << 16, 1 << 32];
 
+/// The values with which a story is played.
 #[derive(Clone, Copy)]
 struct Story {
     part: Part,
@@ -48,7 +52,8 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
         }
     }
 
-    // Each distance makes the numbers cross in another chapter of the story.
+    // Start just below each boundary. Each distance makes the numbers cross it at another point of
+    // the story. A story uses up IDs faster than terms, so they start further below.
     for boundary in BOUNDARIES {
         for distance in 1..=3 {
             let term = boundary - distance;
@@ -228,19 +233,19 @@ impl Story {
     /// The leader accepts a burst while it is one server short of a quorum. If the others are a
     /// quorum, they elect a leader that overwrites it.
     fn replace_leader(self, cluster: &mut Cluster) -> ScenarioResult {
-        let old = cluster.await_leader(self.voters)?;
-        let others = self.voters - Set::of([old]);
-        cluster.connect(self.group(old, (self.voters.len() / 2).max(1)));
-        let mut last = self.propose_burst(cluster, old)?;
+        let old_leader = cluster.await_leader(self.voters)?;
+        let others = self.voters - Set::of([old_leader]);
+        cluster.connect(self.group(old_leader, (self.voters.len() / 2).max(1)));
+        let mut last = self.propose_burst(cluster, old_leader)?;
         if self.part == Part::Reads {
-            cluster.read(old)?;
+            cluster.read(old_leader)?;
         }
         cluster.settle()?;
 
         if others.len() > 1 {
             cluster.connect(others);
-            let new = cluster.await_leader(others)?;
-            last = self.propose_burst(cluster, new)?;
+            let new_leader = cluster.await_leader(others)?;
+            last = self.propose_burst(cluster, new_leader)?;
             cluster.settle()?;
         } else {
             self.lose_quorum(cluster)?;
@@ -248,10 +253,10 @@ impl Story {
 
         // The judge checks how the others answer the old leader's heartbeats and its candidacy.
         cluster.connect(self.voters);
-        cluster.fire(old, Timer::Heartbeat)?;
+        cluster.fire(old_leader, Timer::Heartbeat)?;
         cluster.settle()?;
         cluster.forget_leader(self.voters)?;
-        cluster.campaign(old, self.voters, Role::Leader)?;
+        cluster.campaign(old_leader, self.voters, Role::Leader)?;
         if self.part == Part::Elections {
             return cluster.await_leader(self.voters).map(drop);
         }
@@ -336,13 +341,14 @@ fn propose(cluster: &mut Cluster, leader: Server, bytes: usize) -> Result<u64, E
     let (next_index, own_term) = (state.last_index + 1, state.term);
     let id = cluster.propose_bytes(leader, bytes)?;
 
-    // A leader may answer later, for example when the entry is on its disk.
+    // Check the answer if there is one already. A leader may also answer later, for example when
+    // the entry is on its disk, so this answer may belong to an earlier proposal.
     let answer = cluster.answers(leader).proposal;
     let has_wrong_id = answer.is_some() && cluster.world.unanswered.contains(&(leader, id));
-    let is_alone = cluster.world.unanswered.iter().all(|open| *open == (leader, id));
+    let is_only_request = cluster.world.unanswered.iter().all(|open| *open == (leader, id));
     let problem = match answer {
         Some(Err(_)) => "refused it".to_owned(),
-        Some(Ok(_)) if has_wrong_id && is_alone => "answered with another ID".to_owned(),
+        Some(Ok(_)) if has_wrong_id && is_only_request => "answered with another ID".to_owned(),
         Some(Ok((index, term))) if !has_wrong_id && (index, term) != (next_index, own_term) => {
             format!("answered with index {index} and term {term}")
         }

@@ -1,4 +1,6 @@
-//! Waits for what connected servers must achieve by themselves, and reports it if they do not.
+//! Liveness checks for the table tests. Each lets virtual time pass until the connected servers
+//! have reached a goal, such as electing a leader or delivering a command, and fails the test if
+//! they do not reach it in time.
 
 use crate::actions::MAX_WAIT_MS;
 use crate::cluster::Cluster;

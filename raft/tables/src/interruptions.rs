@@ -1,5 +1,6 @@
-//! Each operation of a leader, interrupted after each of its messages in each way. The same server
-//! then leads again, and nothing of the first attempt may hinder the second one.
+//! Tests that an interrupted operation leaves no stale state in a leader. Each test case (*row*)
+//! starts an operation, delivers some of its messages, and interrupts it in one way. The same
+//! server then leads again, and must be able to repeat the operation.
 //!
 //! s1 leads the voters s1, s2 and s3. In lab 4A, s4 is not a member yet.
 
@@ -45,7 +46,8 @@ struct Case {
 }
 
 pub(crate) fn rows(part: Part) -> Vec<Row> {
-    // With the number of messages that the reference solution needs, rounded up.
+    // Each operation, with the number of messages that the reference solution needs for it, rounded
+    // up.
     let operations: &[(Operation, u32)] = match part {
         Part::Elections | Part::Replication | Part::Persistence => &[(Operation::Commands, 16)],
         Part::Snapshots => &[(Operation::Snapshot, 16)],
@@ -68,8 +70,8 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
     }
 
     let mut rows = Vec::new();
-    for &(operation, length) in operations {
-        for messages in 0..=length {
+    for &(operation, message_count) in operations {
+        for messages in 0..=message_count {
             for &interruption in &interruptions {
                 rows.push(Case { part, operation, messages, interruption }.to_row());
             }
@@ -193,7 +195,8 @@ impl Case {
         }
     }
 
-    /// Only an outage takes time, so no timer cleans up after the other interruptions.
+    /// Interrupts the operation. Except in an outage, no time passes, so no timer can clean up the
+    /// state that the operation has left.
     fn interrupt(self, cluster: &mut Cluster) -> ScenarioResult {
         match self.interruption {
             Interruption::Deposed => return depose(cluster),
@@ -248,6 +251,7 @@ impl Case {
         Err(cluster.lost_election(S1, cluster.world.servers))
     }
 
+    /// Performs the operation again, which must now succeed.
     fn repeat(self, cluster: &mut Cluster) -> ScenarioResult {
         // A new leader may refuse requests until it has committed an entry.
         cluster.commit(S1, Set::of([S2]) | self.quorum_helpers(), 1)?;
@@ -284,7 +288,7 @@ fn depose(cluster: &mut Cluster) -> ScenarioResult {
     if !elect(cluster, S2, others)? && !elect(cluster, S3, others)? {
         return Ok(());
     }
-    // Enough for a rejection and one chunk of its own snapshot.
+    // Deliver enough messages for a rejection and for one chunk of the new leader's snapshot.
     for _ in 0..10 {
         if let Some(packet) = cluster.world.packets.pop_front() {
             cluster.deliver(packet)?;
@@ -293,7 +297,8 @@ fn depose(cluster: &mut Cluster) -> ScenarioResult {
     Ok(())
 }
 
-/// There is nothing to wait for, so the leader must answer at once, and go on accepting commands.
+/// Asks s1 to transfer leadership to itself. There is nothing to wait for, so it must answer at
+/// once, and go on accepting commands.
 fn transfer_to_itself(cluster: &mut Cluster) -> ScenarioResult {
     cluster.request_transfer(S1, Some(S1))?;
     cluster.run_until(50, &|cluster| cluster.answers(S1).change.is_some())?;

@@ -1,4 +1,6 @@
-//! Plays rows in a simulated world, under the judge, and collects the evidence for reports.
+//! Plays test cases (*rows*) in a simulated world, where the *judge* checks their traces against
+//! Raft's rules. Also finds the *witnesses* for reports, which are the records that prove a
+//! failure.
 
 use crate::cluster::Cluster;
 use crate::set::Set;
@@ -44,8 +46,8 @@ pub(crate) fn play(name: &'static str, row: Row) -> Run {
     run
 }
 
-/// Sends a request to a process with the student's code. Returns `None` if that code runs in this
-/// process, and the failed run if it ended the other one.
+/// Sends a request to a separate process with the student's code, and returns its response. Returns
+/// `None` if that code runs in this process, and a failed run if the other process has died.
 pub(crate) fn ask_other_process(
     name: &'static str,
     request: Vec<u8>,
@@ -92,7 +94,7 @@ impl Cluster {
         stamps.map(|at| Witness { at, note: "its last event".to_owned() }).collect()
     }
 
-    /// Returns the last record of this decision.
+    /// Returns the last record of this decision, as a witness with the note "no quorum".
     pub(crate) fn decision_without_quorum(&self, decision: LeaderDecision) -> Vec<Witness> {
         let Some(trace) = &self.trace else { return Vec::new() };
         let evidence = trace.evidence.borrow();

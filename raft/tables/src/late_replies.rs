@@ -1,5 +1,6 @@
-//! Each kind of reply, delivered one and two terms late, or after its request has been abandoned
-//! within its term, to a server in each role.
+//! Tests that a server ignores stale replies. Each test case (*row*) delivers one kind of reply one
+//! or two terms late, or after its request has been abandoned within its term, to a server in one
+//! role.
 //!
 //! There are five servers. s1 sends s2 a request, and the reply is held back. Later, s1 needs
 //! replies from two servers for its next decision. It gets the late reply and a current one from
@@ -35,7 +36,7 @@ struct Case {
     kind: Kind,
     /// The role of s1 when the reply arrives, and how many terms have passed.
     role: Role,
-    terms: Term,
+    terms_later: Term,
     /// Whether the request is late too. s2 then refuses it, with the current term in its reply.
     is_request_late: bool,
     part: Part,
@@ -60,17 +61,17 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
 
     let mut cases = Vec::new();
     for kind in kinds {
-        let case = Case { kind, role: Role::Leader, terms: 0, is_request_late: false, part };
+        let case = Case { kind, role: Role::Leader, terms_later: 0, is_request_late: false, part };
         // Only a reply that confirms a read can be too late within its own term.
         if kind == Kind::Read {
             cases.push(case);
         }
-        for terms in [1, 2] {
+        for terms_later in [1, 2] {
             for role in [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader] {
-                cases.push(Case { role, terms, ..case });
+                cases.push(Case { role, terms_later, ..case });
             }
-            if kind.can_be_late() {
-                cases.push(Case { terms, is_request_late: true, ..case });
+            if kind.has_late_request_rows() {
+                cases.push(Case { terms_later, is_request_late: true, ..case });
             }
         }
     }
@@ -80,7 +81,7 @@ pub(crate) fn rows(part: Part) -> Vec<Row> {
 /// Returns the rows in which s1 has given up its candidacy or its leadership, but not its term.
 pub(crate) fn same_term_rows() -> Vec<Row> {
     let part = Part::Elections;
-    let case = |kind, role| Case { kind, role, terms: 0, is_request_late: false, part };
+    let case = |kind, role| Case { kind, role, terms_later: 0, is_request_late: false, part };
     let cases = [
         case(Kind::Vote { is_granted: true }, Role::PreCandidate),
         case(Kind::Vote { is_granted: false }, Role::PreCandidate),
@@ -93,7 +94,7 @@ pub(crate) fn same_term_rows() -> Vec<Row> {
 impl Kind {
     /// Returns whether this kind has rows with a late request. Such a request is always refused, so
     /// one of each pair of kinds is enough.
-    fn can_be_late(self) -> bool {
+    fn has_late_request_rows(self) -> bool {
         match self {
             Kind::PreVote { is_granted } | Kind::Vote { is_granted } => is_granted,
             Kind::Entries { is_accepted } => !is_accepted,
@@ -147,7 +148,7 @@ impl Case {
             Role::Leader => "the leader",
         };
         let time = ["later in the same term", "one term later", "two terms later"];
-        let time = time[self.terms as usize];
+        let time = time[self.terms_later as usize];
         let delay = match self.kind {
             _ if self.is_request_late => "s2 gets the request, and s1 the reply,",
             Kind::PreVote { is_granted: false } | Kind::Vote { is_granted: false } => {
@@ -286,17 +287,17 @@ impl Case {
 
     /// Lets terms pass without s2, and gives s1 its role. Its requests are then in flight.
     fn take_role(self, cluster: &mut Cluster) -> ScenarioResult {
-        if self.terms == 0 && self.role == Role::Leader {
+        if self.terms_later == 0 && self.role == Role::Leader {
             return Ok(());
         }
 
         // Let s4 lead the terms in between. A candidate or a leader starts the last term itself.
-        let mut term = cluster.state(S1).term + self.terms;
+        let mut term = cluster.state(S1).term + self.terms_later;
         if matches!(self.role, Role::Candidate | Role::Leader) {
             term -= 1;
         }
         // s4 may first have to catch up with the term of s1.
-        for _ in 0..=self.terms {
+        for _ in 0..=self.terms_later {
             if cluster.state(S1).term < term {
                 cluster.promote(S4, Set::of([S3, S5]), Role::Leader)?;
                 replicate(cluster, S4, Set::of([S1, S3, S5]))?;
@@ -304,7 +305,7 @@ impl Case {
         }
 
         cluster.lose_all();
-        if self.terms == 0 {
+        if self.terms_later == 0 {
             cluster.forget_leader(Set::of([S1]))?;
         }
         match self.role {
@@ -352,7 +353,7 @@ impl Case {
         let mut outcome = decision(cluster, before);
         // A leader must also fail its quorum check, unless the reply has the current term. Such a
         // reply shows that s2 is alive, although not since when.
-        if outcome.is_none() && is_leader && !self.is_request_late && self.terms > 0 {
+        if outcome.is_none() && is_leader && !self.is_request_late && self.terms_later > 0 {
             cluster.fire(S1, Timer::Quorum)?;
             if cluster.is_leader(S1) {
                 outcome = Some(Decision::QuorumCheck);
@@ -422,11 +423,11 @@ fn deliver_late(cluster: &mut Cluster, reply: Packet) -> Result<Vec<Witness>, Ex
     cluster.deliver(reply)?;
 
     let mut sent = cluster.world.packets.iter().skip(in_flight);
-    let is_leaders =
+    let is_leader_only =
         |packet: &Packet| matches!(packet.message.request(), Req::Append(_) | Req::Install(_));
     let problem = if cluster.state(S1) != before && decision(cluster, before).is_none() {
         "changed its state"
-    } else if before.role != Role::Leader && !cluster.is_leader(S1) && sent.any(is_leaders) {
+    } else if before.role != Role::Leader && !cluster.is_leader(S1) && sent.any(is_leader_only) {
         "sent a message that only a leader may send"
     } else {
         return Ok(witnesses);

@@ -1,5 +1,8 @@
 //! Tables: scenarios that try every small case of one kind, and so do not depend on a seed.
 //!
+//! A *row* is one case, with its own servers. A *core* is a student's Raft as a pure state machine.
+//! The *judge* checks a recorded trace against Raft's rules.
+//!
 //! Each row steps the cores of a few servers directly (`cluster`, `actions`). A table stops at the
 //! first row that fails, and returns the trace of that row alone (`judged`).
 //!
@@ -92,7 +95,9 @@ struct Row {
     description: String,
     servers: Set,
     config: Config,
+    /// What the servers have on their disks when the row starts.
     past: Past,
+    /// The row's steps and checks.
     play: Box<dyn Fn(&mut Cluster) -> ScenarioResult>,
 }
 
@@ -171,6 +176,6 @@ fn has_passed(run: &Run) -> bool {
 }
 
 /// Runs a part of a row without a trace. Returns `None` if it fails or the core panics.
-fn attempt<T>(steps: impl FnOnce() -> Result<T, scenario::Expectation>) -> Option<T> {
+fn try_without_trace<T>(steps: impl FnOnce() -> Result<T, scenario::Expectation>) -> Option<T> {
     labrpc_sim::run_standalone(steps).ok()?.ok()
 }

@@ -1,4 +1,5 @@
-//! Repeats an operation thousands of times, and checks that the cores do not grow.
+//! Detects memory leaks in a Raft core. Each *load* repeats one operation thousands of times on
+//! three servers, and checks that their cores do not grow.
 //!
 //! Decision: a core's size is the number of bytes that it hashes, minus that of a core that has
 //! just been restored from the same log. Any design may therefore keep copies or indexes of its
@@ -7,7 +8,7 @@
 
 use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, S3, Set};
-use crate::{Part, Row, attempt};
+use crate::{Part, Row, try_without_trace};
 use raft::core::{Hard, Role, Saved, Server};
 use raft::isolated_core::TestedCore;
 use scenario::{Expectation, ScenarioResult, unmet};
@@ -15,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use std::hash::{Hash, Hasher};
 
 /// The number of repetitions. Caches may fill during the first half.
-pub(crate) const LONG: u32 = 2_000;
+pub(crate) const LONG_REPETITIONS: u32 = 2_000;
 /// The number of repetitions that are always played under the judge.
-pub(crate) const SHORT: u32 = 4;
+pub(crate) const SHORT_REPETITIONS: u32 = 4;
 /// The time between two repetitions, in which timers fire.
 const PAUSE_MS: u64 = 5;
 
@@ -26,9 +27,10 @@ const PAIR: Set = Set::first(2);
 
 #[derive(Clone, Copy)]
 struct Load {
-    /// Completes the words "2,000 times".
+    /// Describes the operation, as a phrase that follows "2,000 times".
     action: &'static str,
     connected: Set,
+    /// Performs the operation once.
     repeat: fn(&mut Cluster) -> ScenarioResult,
 }
 
@@ -69,10 +71,12 @@ pub(crate) fn rows(part: Part, count: u32) -> Vec<Row> {
 /// Returns the number of the first row that fails, and the growth if that is the reason.
 pub(crate) fn first_failure(part: Part) -> Option<(u64, Option<Growth>)> {
     for (load, number) in loads(part).into_iter().zip(0..) {
-        match attempt(|| load.measure(&mut load.to_row(part, LONG).start_without_trace())) {
+        match try_without_trace(|| {
+            load.measure(&mut load.to_row(part, LONG_REPETITIONS).start_without_trace())
+        }) {
             None => return Some((number, None)),
             // Less than a byte for each repetition is not a leak.
-            Some(growth) if growth.bytes >= i64::from(LONG / 2) => {
+            Some(growth) if growth.bytes >= i64::from(LONG_REPETITIONS / 2) => {
                 return Some((number, Some(growth)));
             }
             Some(_) => {}
@@ -115,9 +119,9 @@ impl Load {
     /// Returns the largest growth of any core.
     fn measure(self, cluster: &mut Cluster) -> Result<Growth, Expectation> {
         self.begin(cluster)?;
-        self.repeat(cluster, LONG / 2)?;
+        self.repeat(cluster, LONG_REPETITIONS / 2)?;
         let before = [S1, S2, S3].map(|server| volatile_bytes(cluster, server));
-        self.repeat(cluster, LONG / 2)?;
+        self.repeat(cluster, LONG_REPETITIONS / 2)?;
 
         let mut largest = Growth { server: S1, bytes: 0 };
         for (server, before) in ALL.iter().zip(before) {
@@ -139,7 +143,7 @@ impl Growth {
                 "{} During the last {} of them, the fields of {server}'s core grew by {bytes} \
                  bytes, not counting its log and its snapshot.",
                 row.description,
-                LONG / 2
+                LONG_REPETITIONS / 2
             ),
             "They should stay level, or the server would run out of memory. Remove what you store \
              for a request, a message or a term when it ends. The trace shows only the first \
@@ -162,6 +166,7 @@ fn volatile_bytes(cluster: &Cluster, server: Server) -> i64 {
     hashed_bytes(core) - hashed_bytes(&restored)
 }
 
+/// Measures a core's size by hashing it with a hasher that only counts the bytes.
 fn hashed_bytes(core: &TestedCore) -> i64 {
     struct Counter(u64);
 
@@ -190,6 +195,7 @@ fn elect(cluster: &mut Cluster) -> ScenarioResult {
     cluster.promote(S1, PAIR, Role::Leader)
 }
 
+/// s2 gets a proposal that it must refuse, and s1 commits one.
 fn commit(cluster: &mut Cluster) -> ScenarioResult {
     cluster.propose(S2)?;
     cluster.commit(S1, cluster.world.connected, 1)
@@ -225,6 +231,7 @@ fn transfer(cluster: &mut Cluster) -> ScenarioResult {
     cluster.transfer(leader, if leader == S1 { S2 } else { S1 })
 }
 
+/// Makes s3 a learner, or removes it if it is one.
 fn change(cluster: &mut Cluster) -> ScenarioResult {
     let learners = Set::of([S3]) - cluster.members(S1).learners;
     cluster.request_change(S1, Members::new(PAIR, learners))?;

@@ -1,4 +1,5 @@
-//! Every membership change among up to four servers, interrupted in each of its phases.
+//! Tests every membership change among up to four servers, interrupted in each of its phases. Each
+//! combination is one test case (*row*). A *phase* ends when the leader appends a configuration.
 //!
 //! A row requests a change, and lets it run until the leader has appended a certain number of
 //! configurations. Then only some servers stay connected, and `partition` checks their commits and
@@ -13,15 +14,15 @@ mod partition;
 use crate::actions::Reached;
 use crate::cluster::{Cluster, Past};
 use crate::set::{Members, S1, S2, Set, position};
-use crate::{Part, Row, attempt};
+use crate::{Part, Row, try_without_trace};
 use election::Election;
 use raft::core::{Role, Server};
 use scenario::ScenarioResult;
 use std::collections::BTreeSet;
 
 const MAX_SERVERS: usize = 4;
-/// The phase after the change is complete. A change that takes more configurations is not
-/// interrupted at the later ones.
+/// The phase number that means "after the change is complete". A change that takes this many
+/// configurations is not interrupted at the later ones.
 const COMPLETE: u8 = 15;
 
 /// A change that s1 is asked for.
@@ -130,23 +131,35 @@ struct Case {
 }
 
 impl Case {
-    /// Packs the case into a number, one field in each byte. Without an election, its fields are 0.
+    /// Packs the case into a number, so that it can be sent between processes like other tables'
+    /// row numbers. Each field takes one byte, and `change` two. Without an election, its fields
+    /// are 0.
     fn number(self) -> u64 {
         let [high, low] = self.change.to_be_bytes();
-        let (candidate, voters, late) = self.election.map_or((0, 0, 0), |election| {
+        let (candidate, voters, after_pre_vote) = self.election.map_or((0, 0, 0), |election| {
             (election.candidate.0, election.connected.0, u8::from(election.is_after_pre_vote))
         });
-        u64::from_be_bytes([0, high, low, self.phase, self.connected.0, candidate, voters, late])
+        u64::from_be_bytes([
+            0,
+            high,
+            low,
+            self.phase,
+            self.connected.0,
+            candidate,
+            voters,
+            after_pre_vote,
+        ])
     }
 
     fn from_number(number: u64) -> Case {
-        let [_, high, low, phase, connected, candidate, voters, late] = number.to_be_bytes();
+        let [_, high, low, phase, connected, candidate, voters, after_pre_vote] =
+            number.to_be_bytes();
         let election = match candidate {
             0 => None,
             _ => Some(Election {
                 candidate: Server(candidate),
                 connected: Set(voters),
-                is_after_pre_vote: late > 0,
+                is_after_pre_vote: after_pre_vote > 0,
             }),
         };
         Case { change: u16::from_be_bytes([high, low]), phase, connected: Set(connected), election }
@@ -212,6 +225,7 @@ pub(crate) fn samples(has_reads: bool) -> Vec<Row> {
         let election = Election { candidate: S1, connected, is_after_pre_vote: false };
         Case { change: 0, phase: 0, connected, election: Some(election) }.to_row(change, has_reads)
     };
+    // The offset and the stride only spread the samples over the list.
     changes().into_iter().enumerate().skip(10).step_by(61).map(sample).collect()
 }
 
@@ -243,15 +257,17 @@ pub(crate) fn first_failure(has_reads: bool) -> Option<u64> {
     None
 }
 
-/// What matters about each server in a row, as bits.
+/// For each server, the facts that can affect a row's outcome, packed into bits. Rows with the same
+/// situation are equivalent, so only one of them is tried.
 type Situation = [u16; MAX_SERVERS];
 
-/// Appends one bit for each flag.
+/// Shifts `bits` to the left, and appends one bit for each flag.
 fn with_flags(bits: u16, flags: &[bool]) -> u16 {
     flags.iter().fold(bits, |bits, flag| bits << 1 | u16::from(*flag))
 }
 
-/// Returns a key that is the same for situations that differ only in the servers' names.
+/// Packs a situation into a number. Sorting makes it the same for situations that differ only in
+/// the servers' names.
 fn key(mut situation: Situation) -> u64 {
     situation.sort_unstable();
     situation.iter().fold(0, |key, server| key << 16 | u64::from(*server))
@@ -275,11 +291,12 @@ impl Search {
             let mut cluster = Cluster::start(servers, &config, &Past::default(), None);
             change.request(&mut cluster).map(|()| cluster)
         };
-        let mut cluster = attempt(start).ok_or(uninterrupted)?;
+        let mut cluster = try_without_trace(start).ok_or(uninterrupted)?;
 
         for phase in 0..COMPLETE {
             self.try_phase(&cluster, change, Case { phase, ..uninterrupted })?;
-            let is_complete = attempt(|| next_phase(&mut cluster, phase)).ok_or(uninterrupted)?;
+            let is_complete =
+                try_without_trace(|| next_phase(&mut cluster, phase)).ok_or(uninterrupted)?;
             if is_complete {
                 break;
             }
@@ -311,10 +328,10 @@ impl Search {
 
             let case = Case { connected, ..case };
             let mut cluster = cluster.fork();
-            attempt(|| partition::check(&mut cluster, change, connected, self.has_reads))
+            try_without_trace(|| partition::check(&mut cluster, change, connected, self.has_reads))
                 .ok_or(case)?;
             for election in election::untried(&cluster, &mut self.elections) {
-                attempt(|| self.try_election(&mut cluster.fork(), election))
+                try_without_trace(|| self.try_election(&mut cluster.fork(), election))
                     .ok_or(Case { election: Some(election), ..case })?;
             }
         }

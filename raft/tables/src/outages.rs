@@ -1,5 +1,8 @@
 //! Outages that outlast any limit on retries. Raft retries indefinitely (§5.5), so the servers must
 //! recover as quickly as after a short one.
+//!
+//! Each test case (*row*) is an [`Outage`] that cuts off some servers or messages, waits,
+//! reconnects them, and checks that the cluster recovers.
 
 use crate::actions::MAX_WAIT_MS;
 use crate::cluster::{Cluster, Past};
@@ -14,6 +17,7 @@ pub(crate) const LONG_MS: Ms = 300_000;
 /// The outages that are always played under the judge.
 pub(crate) const SHORT_MS: Ms = 1_500;
 
+/// Plays an outage of the given length, and checks the recovery.
 type Outage = fn(&mut Cluster, Ms) -> ScenarioResult;
 
 pub(crate) fn rows(part: Part, ms: Ms) -> Vec<Row> {
@@ -59,7 +63,8 @@ fn lost_votes(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     wait(cluster, ms)?;
     let servers = cluster.world.servers;
     let term = servers.iter().map(|server| cluster.state(server).term).max().unwrap_or(0);
-    // Half of what the longest election timeout gives.
+    // Even the longest election timeout, 600 ms, starts a new term each time. Require half that
+    // rate.
     if term < ms / 1_200 {
         return Err(unmet(
             "§5.2",
@@ -81,11 +86,13 @@ fn follower(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
 
 fn missed_commands(cluster: &mut Cluster, ms: Ms) -> ScenarioResult {
     lead_without_s3(cluster)?;
-    // More than fit into one message, if the outage is long.
+    // Commit one command per second of outage. After a long one, they do not fit into one message.
     cluster.commit(S1, Set::of([S2]), (ms / 1_000) as u32)?;
     catch_up_after(cluster, ms)
 }
 
+/// s3 falls behind the leader's snapshot. With `has_first_chunk`, the outage interrupts the
+/// transfer.
 fn snapshot(cluster: &mut Cluster, ms: Ms, has_first_chunk: bool) -> ScenarioResult {
     lead_without_s3(cluster)?;
     cluster.commit(S1, Set::of([S2]), 20)?;

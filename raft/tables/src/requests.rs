@@ -27,6 +27,7 @@ struct Case {
     /// Whether the server's election timer fires first.
     has_timed_out: bool,
     request: Request,
+    /// The error with which the server must answer.
     expected: ChangeError,
 }
 
@@ -40,12 +41,15 @@ pub(crate) fn rows() -> Vec<Row> {
         expected: ChangeError::NoVote,
     };
     let no_voters = Request::Change(Members::new(Set::default(), VOTERS));
+    // Invalid requests, which even the leader must refuse.
     let mut cases = vec![
         refusal("make all voters learners", no_voters),
         refusal("transfer leadership to the learner s4", Request::Transfer(Some(S4))),
         refusal("transfer leadership to s5, which is not a member", Request::Transfer(Some(S5))),
         refusal("transfer leadership to the unknown server s9", Request::Transfer(Some(Server(9)))),
     ];
+    // Valid requests, each sent to three servers that do not lead, and to a leader whose membership
+    // is fixed. The loop replaces the expected error.
     let valid = [
         refusal("remove s3", Request::Change(Members::new(Set::first(2), Set::default()))),
         refusal("transfer leadership to s3", Request::Transfer(Some(S3))),

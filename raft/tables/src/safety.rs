@@ -1,5 +1,9 @@
-//! What every step of a row must obey, even where there is no judge. The checks use the
-//! configurations in the servers' logs, so they hold however a leader carries out a change.
+//! Safety checks that run after every step of a test case (*row*), even if no trace is recorded for
+//! the judge: a leader needs a quorum to commit an entry or confirm a read, and may report a
+//! membership change as successful only once it is committed.
+//!
+//! The checks use the configurations in the servers' logs, so they hold however a leader carries
+//! out a change.
 
 use crate::cluster::{Answers, Cluster};
 use crate::set::Set;
@@ -17,8 +21,8 @@ impl Cluster {
     ) -> ScenarioResult {
         let (state, answers) = (self.state(me), self.answers(me));
         if [before.role, state.role].contains(&Role::Leader) {
-            let known = before.commit_index.max(self.core(me).log().base().0);
-            for index in known + 1..=state.commit_index.min(state.last_index) {
+            let checked_up_to = before.commit_index.max(self.core(me).log().base().0);
+            for index in checked_up_to + 1..=state.commit_index.min(state.last_index) {
                 self.check_commit(me, index)?;
             }
         }

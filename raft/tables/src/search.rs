@@ -1,7 +1,12 @@
-//! Searches a table without a trace, and then plays the row that fails under the judge.
+//! Runs a large *table*, which is a test that tries every case (*row*) of one kind.
+//!
+//! Recording a trace and checking it with the judge is too slow for thousands of rows. So only a
+//! few samples are played in that way. All rows are then searched without a trace, in the process
+//! that has the student's code. The first row that fails is played again under the judge, which
+//! confirms the failure and provides its report.
 
 use crate::loads::Growth;
-use crate::{Part, Row, attempt, has_passed};
+use crate::{Part, Row, has_passed, try_without_trace};
 use crate::{exchanges, interruptions, judged, loads, membership, outages};
 use labrpc::{decode, encode};
 use scenario::{Ending, Run, unmet};
@@ -37,9 +42,11 @@ pub fn answer(request: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Search {
+    /// Runs the table. Returns the run of a row that fails, or else that of the last sample.
     pub(crate) fn run(self, name: &'static str) -> Run {
         let sample_run = judged::play_all(name, self.samples());
-        // If a sample only breaks a rule, the search may find a smaller row that does so.
+        // Stop if a sample has panicked or got stuck. After any other failure, search anyway,
+        // because a smaller row may fail too.
         if matches!(
             sample_run.ending,
             Ending::Aborted(_) | Ending::Stuck(_) | Ending::ProcessLost { .. }
@@ -47,10 +54,12 @@ impl Search {
             return sample_run;
         }
 
+        // Search in the student's process if there is one, and otherwise here.
         let request = [SEARCH_PREFIX, &encode(&self)].concat();
         let finding = match judged::ask_other_process(name, request) {
             None => self.first_failure(),
             Some(Ok(response)) => {
+                // Treat an invalid response as a failure of a row that does not exist.
                 decode(&response).unwrap_or(Some(Finding { row: u64::MAX, growth: None }))
             }
             Some(Err(ended)) => return *ended,
@@ -70,10 +79,10 @@ impl Search {
             return if has_passed(&run) { None } else { Some(run) };
         };
 
-        // The start of the row shows what is repeated, and the rest would only lengthen the trace.
-        let start = self.samples().into_iter().nth(finding.row as usize)?;
+        // A core has grown. Play only the short version of the row, which shows what is repeated.
+        let short_row = self.samples().into_iter().nth(finding.row as usize)?;
         let failure = growth.describe(&self.row(finding.row)?);
-        let run = judged::play(name, start);
+        let run = judged::play(name, short_row);
         if !has_passed(&run) {
             return Some(run);
         }
@@ -84,7 +93,7 @@ impl Search {
         match self {
             Search::Outages(part) => outages::rows(part, outages::SHORT_MS),
             Search::Changes { has_reads } => membership::samples(has_reads),
-            Search::Loads(part) => loads::rows(part, loads::SHORT),
+            Search::Loads(part) => loads::rows(part, loads::SHORT_REPETITIONS),
             Search::Exchanges(_) | Search::Interruptions(_) => {
                 let rows = self.rows();
                 let step = rows.len() / SAMPLES + 1;
@@ -98,7 +107,7 @@ impl Search {
             Search::Outages(part) => outages::rows(part, outages::LONG_MS),
             Search::Exchanges(part) => exchanges::rows(part),
             Search::Interruptions(part) => interruptions::rows(part),
-            Search::Loads(part) => loads::rows(part, loads::LONG),
+            Search::Loads(part) => loads::rows(part, loads::LONG_REPETITIONS),
             // These depend on how the core behaves, so the search finds them as it goes.
             Search::Changes { .. } => Vec::new(),
         }
@@ -122,9 +131,10 @@ impl Search {
 }
 
 fn fails(row: &Row) -> bool {
-    attempt(|| (row.play)(&mut row.start_without_trace())).is_none()
+    try_without_trace(|| (row.play)(&mut row.start_without_trace())).is_none()
 }
 
+/// Returns the result if the search has found a failure that did not happen again under the judge.
 fn unrepeatable(sample_run: Run) -> Run {
     if !has_passed(&sample_run) {
         return sample_run;

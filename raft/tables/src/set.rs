@@ -64,7 +64,8 @@ pub(crate) fn position(server: Server) -> usize {
     usize::from(server.0 - 1)
 }
 
-/// A faulty core may name any server; those outside the range are in no set.
+/// Returns a server's bit in a [`Set`], or 0 outside s1 to s8, because a faulty core may name any
+/// server.
 fn bit(server: Server) -> u8 {
     1u8.checked_shl(u32::from(server.0.wrapping_sub(1))).unwrap_or(0)
 }
@@ -147,7 +148,7 @@ impl Members {
         is_majority(self.voters) && (!self.is_joint() || is_majority(self.outgoing))
     }
 
-    /// Returns a server's role as three bits.
+    /// Returns a server's role as three bits: voter, outgoing voter and learner, from high to low.
     pub(crate) fn role_of(self, server: Server) -> u16 {
         let sets = [self.voters, self.outgoing, self.learners];
         sets.iter().fold(0, |bits, set| bits << 1 | u16::from(set.contains(server)))

@@ -1,4 +1,5 @@
-//! Servers and messages that are slow, but not lost.
+//! Test cases (*rows*) in which servers and messages are slow, but nothing is lost. Each function
+//! that returns a row is followed by the function that plays it.
 
 use crate::cluster::{Cluster, Packet, Past};
 use crate::set::{Members, S1, S2, S3, Set};
@@ -7,34 +8,36 @@ use raft::core::{Config, Ms, Req, Role, Timer};
 use raft::stepping::Message;
 use scenario::{ScenarioResult, unmet};
 
-/// Less than the shortest election timeout, and so also less than `quorum_check`.
+/// How long the replies to a leader are delayed. It is less than the shortest election timeout, and
+/// so also less than `quorum_check`.
 const SILENCE_MS: Ms = 250;
 /// The time within which a command or a read completes if no message is lost.
 const MAX_LATENCY_MS: Ms = 500;
 /// The time within which a leader must add a new server, or give up on it.
 const MAX_CATCH_UP_MS: Ms = 60_000;
-/// The new server receives one entry in this time, and stays this many entries behind.
+/// The time in which the slow new server receives one entry.
 const ENTRY_MS: Ms = 50;
+/// The number of entries by which the slow new server stays behind.
 const BACKLOG: u64 = 12;
 
 /// Returns rows in which a leader's heartbeats arrive, but the replies are delayed.
 pub(crate) fn slow_followers() -> Vec<Row> {
     let mut rows = Vec::new();
-    for (moment, has_checked) in [("its election", false), ("a quorum check", true)] {
+    for (moment, after_quorum_check) in [("its election", false), ("a quorum check", true)] {
         rows.push(Row {
             description: format!("After {moment}, the replies to s1 take {SILENCE_MS} ms."),
             servers: Set::first(3),
             config: Part::Elections.config(Set::first(3)),
             past: Past::default(),
-            play: Box::new(move |cluster| delay_replies(cluster, has_checked)),
+            play: Box::new(move |cluster| delay_replies(cluster, after_quorum_check)),
         });
     }
     rows
 }
 
-fn delay_replies(cluster: &mut Cluster, has_checked: bool) -> ScenarioResult {
+fn delay_replies(cluster: &mut Cluster, after_quorum_check: bool) -> ScenarioResult {
     cluster.promote(S1, cluster.world.servers, Role::Leader)?;
-    if has_checked {
+    if after_quorum_check {
         cluster.settle()?;
         cluster.fire(S1, Timer::Quorum)?;
     }
@@ -117,13 +120,13 @@ fn read_continuously(cluster: &mut Cluster) -> ScenarioResult {
     cluster.commit(S1, cluster.world.servers, 1)?;
     cluster.settle()?;
 
-    let first = (S1, cluster.world.last_id + 1);
+    let first_read = (S1, cluster.world.last_id + 1);
     for _ in 0..MAX_LATENCY_MS / 10 {
         cluster.read(S1)?;
         for reply in cluster.take(&|packet| packet.message.is_reply()) {
             cluster.deliver(reply)?;
         }
-        if !cluster.world.unanswered.contains(&first) {
+        if !cluster.world.unanswered.contains(&first_read) {
             return cluster.await_answers();
         }
 

@@ -1,4 +1,6 @@
-//! Records the steps of a row in a simulated world.
+//! Records the steps of a test case (*row*) as a trace in a simulated world, so that the judge can
+//! check them against Raft's rules. The row still delivers all messages itself; the simulation
+//! provides only the clock and the recorders.
 
 use crate::set::{Set, position};
 use labrpc::Recorder;
@@ -66,6 +68,7 @@ impl Trace {
         }
 
         let recorder = self.sim.start(me.into()).recorder().clone();
+        // A core in another process must send its whole log, because the rows' checks read it.
         let (core, effects) = self.sim.on_sync(me.into(), || match scenario::connect(0) {
             Some(transport) => start_isolated(me, config, &saved, true, transport),
             None => start_in_process(me, config.clone(), saved.clone()),

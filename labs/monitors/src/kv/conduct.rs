@@ -1,5 +1,10 @@
 //! Checks, in any run, how a server treats the requests that wait at it, and tracks which servers
 //! clients avoid.
+//!
+//! It follows the trace of the key/value service, in which Raft's leader is called the
+//! *coordinator*. A server must not keep too many requests or keep them too long, refuse one
+//! without a reason, or forward one that was forwarded to it. A write that was reported as failed
+//! must never be executed.
 
 use labrpc::schema::{Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
@@ -29,19 +34,23 @@ impl WaitingRequest {
     }
 }
 
+/// The requests that wait at one server.
 #[derive(Default)]
 struct Queue {
     /// Oldest first.
     waiting: Vec<WaitingRequest>,
-    /// When the server last knew of a coordinator, and when it last resumed.
+    /// When the server last knew of a coordinator.
     coordinator_ns: Option<u64>,
+    /// When the server last resumed after a pause.
     resumed_ns: u64,
 }
 
 /// The limits of the servers.
 #[derive(Clone, Copy, Default)]
 pub struct Limits {
+    /// The maximum number of clients' requests that may wait at one server.
     pub waiting: usize,
+    /// How long a request may wait before the server must refuse it.
     pub no_quorum: Duration,
 }
 
@@ -100,7 +109,8 @@ impl Conduct {
         }
     }
 
-    /// Rule K6 finds the same, but only if a later get happens to see the write.
+    /// Checks that a write is not both executed and reported as failed. The judge's rule K6 finds
+    /// the same bug, but only if a later get happens to see the write.
     fn check_failure(&self, op: Op) -> ScenarioResult {
         let Some(&failed) = self.failed_at.get(&op) else { return Ok(()) };
         let Some(&executed) = self.executed_at.get(&op) else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! Labs 1 and 3: the [`Counts`] of a run's records.
+//! Monitors for the key/value service of labs 1 and 3. They follow the records of a run's trace,
+//! and collect what scenarios check and what reports explain.
 
 mod conduct;
 mod snapshot_history;
@@ -14,7 +15,8 @@ use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-/// Counters that are updated during the run.
+/// Counters that are updated during the run. Clones share them, so the scenario can read what the
+/// trace's observer counts.
 #[derive(Clone, Default)]
 pub struct Counts {
     /// The number of times each operation was forwarded.

@@ -52,18 +52,19 @@ struct Probe {
 /// What is known about a server since it last started or resumed.
 struct ServerState {
     state: State,
-    /// The last event that had to restart the election timer.
+    /// The last event that had to restart the election timer, and a phrase that describes it.
     required_reset: Option<(TimedStamp, &'static str)>,
     /// The last event that was allowed to restart it.
     allowed_reset: TimedStamp,
     /// When each server last replied to this one while it was the leader.
     replies: SortedMap<Server, TimedStamp>,
-    /// Its search for the end of each follower's log, in this term and role.
+    /// For each follower, its search for the point where their logs match, in this term and role.
     probes: SortedMap<Server, Probe>,
     /// The number of vote and pre-vote requests since its last election timeout.
     vote_requests: u64,
 }
 
+/// Follows the records of a run, and reports the first server that neglects one of these duties.
 #[derive(Default)]
 pub struct Conduct {
     /// The number of voters; `None` if it can change.
@@ -79,6 +80,7 @@ impl Conduct {
         Conduct { voters, ..Conduct::default() }
     }
 
+    /// Checks the next record of the run.
     pub fn observe(&mut self, record: &Record) -> ScenarioResult {
         if let Event::Crash { server_id } | Event::Pause { server_id } = &record.event {
             self.servers.remove(server_id);
@@ -104,6 +106,7 @@ impl Conduct {
         }
 
         match record.event {
+            // An election timeout (`CoordFail`) or a new candidacy (`Proposal`) restarts the count.
             Event::CoordFail { .. } | Event::Proposal { .. } => server_state.vote_requests = 0,
             Event::AppendEntry { to, prev_index: index @ 1.., .. } => {
                 server_state.check_probe(server, to, index, now)?
@@ -163,7 +166,7 @@ impl ServerState {
         }
     }
 
-    /// Checks that a leader does not search for the end of a follower's log one entry at a time.
+    /// Checks that a leader does not step back one entry at a time to find where the logs match.
     fn check_probe(
         &mut self,
         server: Server,

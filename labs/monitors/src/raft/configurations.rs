@@ -1,4 +1,5 @@
-//! The configurations that have been committed, to compare with what administrators were told.
+//! Tracks the cluster configurations that have been committed, so that scenarios can compare them
+//! with the answers to requests for membership changes.
 
 use labrpc::schema::{Event, Index, Record, Server, Stamp, Term};
 use raftlab_types::sorted::SortedMap;
@@ -9,11 +10,12 @@ pub struct Configuration {
     pub voters: Vec<Server>,
     pub learners: Vec<Server>,
     pub is_joint: bool,
-    /// The record that shows it; `None` for the initial one.
+    /// The record in which it was committed; `None` until then, and for the initial configuration.
     pub at: Option<Stamp>,
 }
 
 pub struct Configurations {
+    /// The configurations that any server has appended, by the index and term of their entries.
     appended: SortedMap<(Index, Term), Configuration>,
     /// In the order of the log, beginning with the initial one.
     pub committed: Vec<Configuration>,

@@ -62,6 +62,7 @@ impl LastCalls {
 }
 
 impl LastCall {
+    /// Notes a reply from the follower. `says` is the trace's summary of the reply's content.
     fn record_reply(&mut self, at: Stamp, says: Option<Says>) {
         self.last_contact = Some(at);
         let Some(says) = says else { return };

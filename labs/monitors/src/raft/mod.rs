@@ -1,4 +1,6 @@
-//! Labs 2 and 4: the [`Tally`] of a run's records, and the [`Deliveries`] to the service.
+//! Monitors for Raft in labs 2 and 4. [`Tally`] follows the records of a run's trace, and collects
+//! what scenarios check and what reports explain. [`Deliveries`] checks the commands that Raft
+//! passes to the service.
 
 mod ballots;
 mod chunks;
@@ -39,6 +41,7 @@ pub struct Tally {
     /// The number of AppendEntries messages with entries and the number without. Empty messages
     /// at the start of the log are not counted.
     pub appends: Cell<(u64, u64)>,
+    /// The number of InstallSnapshot messages.
     pub installs: Cell<u64>,
     /// The last index of the snapshot from which each server last started.
     pub restored: RefCell<SortedMap<Server, Index>>,

@@ -37,7 +37,7 @@ struct Hints {
 /// The messages from one leader to one follower.
 #[derive(Default)]
 struct Link {
-    /// The leader's incarnation and term.
+    /// The leader's incarnation, which each restart increases, and its term.
     epoch: (u32, Term),
     /// The indexes of the entries sent in that term.
     sent: SortedMap<Index, ()>,

@@ -56,7 +56,7 @@ pub(crate) fn use_cores(socket: &str) -> anyhow::Result<()> {
 }
 
 /// Returns whether the code under test runs in other processes.
-pub(crate) fn is_apart() -> bool {
+pub(crate) fn uses_separate_processes() -> bool {
     SOCKET.get().is_some()
 }
 
@@ -87,12 +87,15 @@ impl Connection {
         let timeout = Some(watchdog::response_timeout());
         self.stream.set_read_timeout(timeout)?;
         self.stream.set_write_timeout(timeout)?;
+        // If this thread cannot be pinned, send `u64::MAX`, which names no CPU.
         let cpu = CPU
             .with(|cpu| *cpu.get_or_init(cpu::pin_to_current))
             .map_or(u64::MAX, |cpu| cpu as u64);
         frame::send(&self.stream, frame::BEGIN, &[&seed.to_le_bytes(), &cpu.to_le_bytes()])
     }
 
+    /// Sends a request, forwards what the server prints, and returns its response. Ends the run if
+    /// the process ends or misbehaves instead.
     fn send_request(&mut self, request: &[u8]) -> Vec<u8> {
         let (node, now) = current_turn().unwrap_or((Node::Run, 0));
         let cpu_time = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;

@@ -46,8 +46,9 @@ use connection as serve;
 
 pub(crate) use connection::connect;
 use connection::reject;
-pub(crate) use connection::{is_apart, use_cores};
+pub(crate) use connection::{use_cores, uses_separate_processes};
 pub(crate) use serve::serve;
 
-/// A request handler. Each server incarnation has its own.
+/// Takes an encoded request for a server, and returns the encoded response. Each incarnation of a
+/// server, which lasts from a start to a crash, has its own handler.
 pub type RequestHandler = Box<dyn FnMut(&[u8]) -> Vec<u8>>;

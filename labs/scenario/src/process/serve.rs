@@ -1,4 +1,5 @@
-//! The program that accepts connections and forks a process for each.
+//! The fork server behind `--raftlab cores SOCKET`. It accepts connections from the program that
+//! runs the simulation, and forks a process for each, in which one server's code runs.
 
 use super::socket::with_relative_path;
 use super::{RequestHandler, frame, server_process};
@@ -22,9 +23,9 @@ pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow
         Err(error) => bail!("cannot listen on {socket}: {error}"),
     };
     let parent = parent_id();
-    // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other
-    // thread has the same stack size as the threads that execute runs, and has not generated any
-    // hash map keys.
+    // Accept connections on a new thread, because a forked child has only the thread that forked. A
+    // new thread has the same stack size as those that execute runs, and has not generated any hash
+    // map keys. The main thread only sleeps and polls, so it holds no lock during a fork.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
     let acceptor =
         std::thread::Builder::new().name(name).spawn(move || accept(listener, new_handler));
@@ -48,10 +49,12 @@ fn accept(listener: UnixListener, new_handler: fn() -> RequestHandler) -> anyhow
         let (stream, _) = listener.accept().context("cannot accept connections")?;
         reap_children();
         match labrpc_interpose::fork() {
+            // This is the child.
             Ok(true) => {
                 drop(listener);
                 server_process::run(stream, new_handler)
             }
+            // This is the parent.
             Ok(false) => {}
             // If this fails too, the other side is gone.
             Err(error) => {

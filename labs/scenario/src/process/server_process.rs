@@ -67,6 +67,7 @@ fn set_limits() -> nix::Result<Timer> {
     Timer::new(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID, SigEvent::new(notify))
 }
 
+/// Applies this process's limits, and then answers requests until the connection or the code fails.
 fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> std::io::Result<()> {
     let mut timer = match set_limits() {
         Ok(timer) => timer,
@@ -76,21 +77,27 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
             return frame::send(stream, frame::NOT_STARTED, &[message.as_bytes()]);
         }
     };
+    // The first frame has the random seed (bytes 0 to 7) and the CPU to run on (bytes 8 to 15).
     let mut reader = Reader::default();
     let (_, begin_frame) = reader.next(stream)?;
     cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
     let _guard = labrpc_interpose::protect(read_u64(&begin_frame, 0), limits, on_stuck);
-    // The grader's sandbox needs the same kernel feature, and reports it if it is missing.
+    // Give up the right to write files and open sockets. The grader's sandbox needs the same kernel
+    // feature, and reports it if it is missing.
     labrpc_interpose::confine();
     let mut handler = new_handler();
     loop {
+        // A request has the virtual time (bytes 0 to 7), the CPU time limit in microseconds (bytes
+        // 8 to 15), and then the payload. The timer interrupts a handler that exceeds the limit.
         let (_, request) = reader.next(stream)?;
         labrpc_interpose::set_now(read_u64(&request, 0));
         let cpu_time = Duration::from_micros(read_u64(&request, 8));
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
         let result = labrpc_sim::run_standalone(|| handler(request.get(16..).unwrap_or_default()));
+
+        // Send what the code has printed, and then its response or the reason why it has failed.
         send_prints();
         if let Some((call, location)) = program::take_refused_call() {
             let misuse = match call {
@@ -107,6 +114,7 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     }
 }
 
+/// Reads a little-endian number at `offset`, or returns 0 if the bytes are too short.
 fn read_u64(bytes: &[u8], offset: usize) -> u64 {
     bytes
         .get(offset..)
@@ -132,6 +140,7 @@ fn termination_for(abort: Abort) -> Termination {
     }
 }
 
+/// Reports why this process ends, after any actions of the unfinished request.
 fn send_termination(termination: &Termination) -> std::io::Result<()> {
     let Some(client) = CLIENT.get() else { return Ok(()) };
     if let Some(response) = program::interrupt() {
@@ -159,6 +168,7 @@ fn on_stuck(reason: StuckThread, backtrace: Backtrace) {
     exit_now()
 }
 
+/// Buffers text that the code prints. Always returns true, which means that the text is handled.
 fn capture_print(text: Arguments<'_>) -> bool {
     if PRINTED_BYTES.get() > MAX_PRINTED_BYTES {
         return true;

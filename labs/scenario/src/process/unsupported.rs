@@ -16,7 +16,7 @@ pub(super) fn reject(description: &'static str) -> ! {
     unreachable!("no process can have {description}, because there is none")
 }
 
-pub(crate) fn is_apart() -> bool {
+pub(crate) fn uses_separate_processes() -> bool {
     false
 }
 

@@ -1,5 +1,8 @@
 //! Shrinking: finds the smallest run that still fails for the same reason.
 //!
+//! A [`Plan`] says what to leave out of a run: faults, message losses, clients and waiting time. A
+//! failure's *key* identifies its cause, independently of servers and numbers.
+//!
 //! The search tries [`Plan`]s with the same seed. A plan is accepted if its run fails with the same
 //! key and has no additional events. A rule violation is a failure in any run, but a scenario's
 //! expectation may depend on a fault having occurred. So if the failure is an unmet expectation,

@@ -1,5 +1,9 @@
-//! The script language: its steps and its parser. It does not depend on the simulated world, so
-//! explorations can write scripts in a program without one.
+//! The script language: its steps and its parser. A script is a test case in plain text, with one
+//! step on each line, such as `timeout s1 election` or `deliver s1->s2 vote`.
+//! `raft/tests/labs/script/mod.rs` documents all steps.
+//!
+//! This module does not depend on the simulated world, so explorations can write scripts in a
+//! program without one.
 
 pub mod message;
 mod parse;

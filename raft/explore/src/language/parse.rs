@@ -1,4 +1,6 @@
-//! Parses scripts.
+//! Parses scripts, which are Raft test cases in plain text. Each line either configures the cluster
+//! (`servers s1 s2 s3`) or is a step (`deliver s1->s2 vote`). `#` starts a comment, and `--` the
+//! reason for an expectation, which the report quotes if it is not met.
 
 use super::message::Topic;
 use super::step::{Line, LinkSet, Script, Step};
@@ -102,6 +104,8 @@ impl Script {
             "voters" => self.voters = Some(servers()?),
             "mode" => {
                 let name = *rest.first()?;
+                // `mode safe` plays a script that was written for an unsafe mode against the safe
+                // protocol, where some of its steps may be impossible.
                 self.skip_impossible = name == "safe";
                 self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
             }
@@ -156,6 +160,7 @@ fn usage_hint(line: &str) -> String {
     }
 }
 
+/// Parses a step from its first word and the remaining ones. Returns `None` if it is invalid.
 fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let reason = reason.to_owned();
     let server_at = |index: usize| rest.get(index)?.parse::<Server>().ok();
@@ -163,6 +168,7 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let link_words = rest.strip_suffix(&["all"]);
 
     Some(match verb {
+        // `timeout s1->s2` makes a call time out, while `timeout s1` fires a server's timer.
         "timeout" if rest.first()?.contains("->") => Step::TimeOut(selector(rest)?),
         "timeout" => Step::Timeout(server_at(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
         "deliver" => match link_words {

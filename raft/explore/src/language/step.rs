@@ -1,4 +1,5 @@
-//! A parsed script: its servers and its steps.
+//! A parsed script, which is a Raft test case that lists each step of a run. *Real* servers run the
+//! code under test. The others are *scripted*: the script sends their requests and replies.
 
 use super::message::Topic;
 use raft::core::{
@@ -50,7 +51,9 @@ impl LinkSet {
 pub struct Expected {
     pub role: Option<Role>,
     pub term: Option<Term>,
+    /// `Some(None)` requires that the server has not voted.
     pub vote: Option<Option<Server>>,
+    /// `Some(None)` requires that the server knows no leader.
     pub leader: Option<Option<Server>>,
     /// A timer that must be running.
     pub timer: Option<Timer>,
@@ -84,10 +87,11 @@ pub struct ScriptedRequest {
     pub done: bool,
 }
 
-/// A line that performs a step or checks an expectation. The script language documentation
-/// ([`super`]) describes each variant.
+/// A line that performs a step or checks an expectation. `raft/tests/labs/script/mod.rs` documents
+/// the syntax of each variant.
 #[derive(Clone, Debug)]
 pub enum Step {
+    /// A server's timer fires.
     Timeout(Server, Timer),
     Deliver(Selector),
     DeliverAll(Selector),
@@ -114,6 +118,7 @@ pub enum Step {
         until: Option<(Server, Expected)>,
         reason: String,
     },
+    /// A scripted server sends a request.
     Ask(ScriptedRequest),
     /// A scripted leader continues until its last request has succeeded.
     Retry(Selector),
@@ -215,6 +220,7 @@ pub struct Line {
 #[derive(Clone, Debug)]
 pub struct Script {
     pub servers: Vec<Server>,
+    /// The servers that run the code under test.
     pub real: Vec<Server>,
     /// The initial voters, if the membership can change.
     pub voters: Option<Vec<Server>>,

@@ -1,5 +1,9 @@
 //! An election among some servers, whose logs may have different configurations. Only the
 //! candidate's configuration decides whether it wins (thesis §4.1).
+//!
+//! Trying every candidate with every partition would take too long, and most of these elections are
+//! equivalent. So the facts that matter about each server are packed into bits (a [`Situation`]),
+//! and those into a *key* that ignores the servers' names. Only one election is held for each key.
 
 use super::{MAX_SERVERS, Situation, key, with_flags};
 use crate::actions::Reached;
@@ -9,11 +13,15 @@ use raft::core::{Role, Server};
 use scenario::unmet;
 use std::collections::BTreeSet;
 
-/// A bit of a server in a [`Situation`], above its role and its flags.
+/// Marks a connected server in a [`Situation`]. The ten bits below it hold its role and its flags.
 const IS_CONNECTED: u16 = 1 << 10;
-/// Bits that distinguish keys of other kinds from those of plain elections.
+
+// All keys share one set, so these bits distinguish other kinds of key from those of elections.
+/// The key of a winner that has been checked as the new leader.
 const ELECTED: u64 = 1 << 61;
+/// The key of an election in which the partition starts after the pre-vote.
 const AFTER_PRE_VOTE: u64 = 1 << 62;
+/// The key of a candidate that has been tried with all partitions.
 const ALL_SUBSETS: u64 = 1 << 63;
 
 #[derive(Clone, Copy)]
@@ -29,6 +37,7 @@ pub(super) struct Election {
 /// What decides the elections of a candidate.
 struct Prospects {
     members: Members,
+    /// Whether the candidate is a voter, or its removal is not committed yet.
     may_campaign: bool,
     /// The servers whose logs are not more recent than the candidate's.
     supporters: Set,
@@ -68,7 +77,7 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
         let prospects = Prospects::of(cluster, candidate);
 
         // Compute what each server contributes to a key if it is cut off, and if it is connected.
-        let [mut absent, mut present] = [Situation::default(); 2];
+        let [mut if_cut_off, mut if_connected] = [Situation::default(); 2];
         for server in (prospects.members.all() | Set::of([candidate])).iter() {
             let view = views[position(server)];
             let flags = [
@@ -81,19 +90,23 @@ pub(super) fn untried(cluster: &Cluster, tried: &mut BTreeSet<u64>) -> Vec<Elect
                 view.all().contains(candidate),
             ];
             let role = prospects.members.role_of(server);
-            absent[position(server)] = role;
-            present[position(server)] = with_flags(role, &flags) | IS_CONNECTED;
+            if_cut_off[position(server)] = role;
+            if_connected[position(server)] = with_flags(role, &flags) | IS_CONNECTED;
         }
 
         // Skip a candidate if an equivalent one has been tried, with all subsets of the servers.
-        let is_new_candidate = tried.insert(key(present) | ALL_SUBSETS);
+        let is_new_candidate = tried.insert(key(if_connected) | ALL_SUBSETS);
         if !is_new_candidate {
             continue;
         }
 
         for connected in servers.subsets_with(candidate) {
             let situation: Situation = std::array::from_fn(|at| {
-                if connected.contains(Server(at as u8 + 1)) { present[at] } else { absent[at] }
+                if connected.contains(Server(at as u8 + 1)) {
+                    if_connected[at]
+                } else {
+                    if_cut_off[at]
+                }
             });
             let election = Election { candidate, connected, is_after_pre_vote: false };
             if tried.insert(key(situation)) {

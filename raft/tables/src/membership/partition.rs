@@ -1,6 +1,6 @@
-//! A leader that reaches only some servers during a change. It must serve its clients if they are a
-//! quorum of its latest configuration, and step down if not. `safety` checks that it decides
-//! nothing without a quorum.
+//! Tests a leader that reaches only some servers during a membership change. It must serve its
+//! clients if the connected servers are a quorum of its latest configuration, and step down if not.
+//! The `safety` module checks that it decides nothing without a quorum.
 
 use super::Change;
 use crate::actions::{MAX_CHANGE_MS, MAX_WAIT_MS};
@@ -125,14 +125,14 @@ struct Client {
     first_command: u64,
     has_reads: bool,
     /// The last leader that got the requests, and its term.
-    asked: Option<(Server, u64)>,
+    last_leader: Option<(Server, u64)>,
 }
 
 impl Client {
     fn has_new_leader(&self, cluster: &Cluster) -> bool {
         cluster
             .leader()
-            .is_some_and(|leader| self.asked != Some((leader, cluster.state(leader).term)))
+            .is_some_and(|leader| self.last_leader != Some((leader, cluster.state(leader).term)))
     }
 
     fn has_read(&self, cluster: &Cluster) -> bool {
@@ -151,7 +151,7 @@ impl Client {
     fn send_requests(&mut self, cluster: &mut Cluster) -> ScenarioResult {
         let Some(leader) = cluster.leader() else { return Ok(()) };
         let (is_new, answers) = (self.has_new_leader(cluster), cluster.answers(leader));
-        self.asked = Some((leader, cluster.state(leader).term));
+        self.last_leader = Some((leader, cluster.state(leader).term));
         if !self.has_read(cluster) && (is_new || answers.read.is_some()) {
             cluster.read(leader)?;
         }

@@ -1,4 +1,8 @@
-//! The process of a program: executes the proxy's requests.
+//! The *guest*: a process in which one student-written server or client (a *program*) runs.
+//!
+//! The simulation runs in another process, where a *proxy* stands for the program. The proxy sends
+//! one request at a time. The guest executes it, which is one *turn*, and responds with the
+//! [`Action`]s that the code has taken, such as sending a message or writing to the disk.
 
 use super::message::{self, Action, Command, Request, SETUP_PREFIX, Setup};
 use super::tasks::{self, Kind, Tasks, act};
@@ -15,7 +19,8 @@ use std::rc::Rc;
 /// Maximum number of actions kept from a turn that ends the process, perhaps in an endless loop.
 const MAX_LAST_ACTIONS: usize = 10_000;
 
-/// Returns the handler for a new process. The first request decides what the process is for.
+/// Returns the handler for a new process. If the first request is a [`Setup`], the process becomes
+/// a guest. Otherwise all its requests go to [`Programs::fallback`].
 pub(super) fn new_handler() -> RequestHandler {
     let mut handler: Option<RequestHandler> = None;
     Box::new(move |request| {

@@ -1,4 +1,6 @@
-//! The environment of a program in its own process. Every call becomes an action for the proxy.
+//! The clock, network, disk and trace that a student's server or client sees when it runs in its
+//! own process, the *guest*. The simulation is in another process, so every call here only queues
+//! an [`Action`] ([`act`]). The *proxy* in that process performs the actions later.
 //!
 //! The host never waits for the proxy. It therefore draws from its own copy of the node's random
 //! streams, and reads its own copy of the disk.
@@ -74,6 +76,7 @@ impl Host for GuestHost {
     }
 }
 
+/// Provides the timers, tasks and random choices of the kit's `tokio` replacement.
 struct GuestTokio {
     host: Rc<GuestHost>,
     choices: RefCell<Stream>,
@@ -108,6 +111,7 @@ impl tokio::world::Node for GuestTokio {
     }
 }
 
+/// Turns the records of the node's trace into actions.
 struct GuestSink {
     is_recorded: bool,
 }
@@ -119,6 +123,8 @@ impl Sink for GuestSink {
     }
 
     fn take(&self, record: Record) {
+        // Send `tracing` events as JSON, because their fields cannot be decoded from the compact
+        // form.
         if record.event.action().trace() == Trace::Utrace {
             let mut line = Vec::new();
             write_record(&record, &mut line);
@@ -134,6 +140,7 @@ impl Sink for GuestSink {
     }
 }
 
+/// A connection to one service on one server.
 struct GuestWire {
     to: Server,
     service: &'static str,
@@ -154,7 +161,9 @@ impl Wire for GuestWire {
 
 struct GuestDisk(Rc<RefCell<DiskCopy>>);
 
+/// The guest's copy of the simulated disk. Every change is also sent to the proxy.
 struct DiskCopy {
+    /// The records on the disk, each with its number.
     records: Vec<(u64, Vec<u8>)>,
     last_written: u64,
     pending_truncation: Truncation,
@@ -183,6 +192,7 @@ impl Disk for GuestDisk {
         Box::pin(async move {
             (&mut wait).await;
             act(Action::Synced(wait.id()));
+            // Apply the pending truncation if this sync has made it durable.
             let disk = &mut *disk.borrow_mut();
             let Truncation { first_kept, durable_at } = disk.pending_truncation;
             if last_written >= durable_at {

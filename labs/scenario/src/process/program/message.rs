@@ -1,5 +1,8 @@
-//! The messages between a proxy and its guest. Each request is one turn of the node's code, and the
-//! response lists what the code did, in order.
+//! The messages between a *guest*, which is a process that runs one student-written server or
+//! client, and its *proxy* in the process that runs the simulation.
+//!
+//! After a [`Setup`], each [`Request`] lets the guest's code run for one *turn*. The response lists
+//! the [`Action`]s that the code took, in order, for the proxy to perform in the simulation.
 
 use labrpc::Packet;
 use serde::de::{Error, SeqAccess, Visitor};
@@ -55,10 +58,13 @@ pub(super) struct Setup {
     /// The keys of the random streams for `Host::draw` and for `select!`. They do not reveal the
     /// seed, and with it the faults.
     pub(super) stream_keys: [u64; 2],
+    /// The records on the node's disk, each with its number.
     pub(super) records: Vec<(u64, ByteBuf)>,
+    /// The number of the last record that was written to the disk.
     pub(super) last_written: u64,
 }
 
+/// A request for one turn.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) now: Duration,
@@ -72,6 +78,7 @@ pub(super) struct Request {
     pub(super) command: Command,
 }
 
+/// What the guest should do in a turn.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Command {
     /// Calls a function in a new task.
@@ -92,6 +99,7 @@ pub(super) enum Command {
     DropProgram,
 }
 
+/// Something that the guest's code has done.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Action {
     Record {
@@ -102,6 +110,7 @@ pub(super) enum Action {
     /// A `tracing` event or span, as a line of a trace. Its fields can be read only as JSON.
     Traced(String),
     Print(String),
+    /// The code has registered a handler for this service.
     Serve(String),
     Spawn(TaskId),
     Wake(TaskId),
@@ -124,8 +133,10 @@ pub(super) enum Action {
     Synced(WaitId),
     /// This task must run when the wait is over.
     Await(WaitId, TaskId),
+    /// The code has dropped the future of this wait.
     Abandon(WaitId),
     Write(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// The disk may discard the records with lower numbers.
     ForgetBefore(u64),
     /// The code has ended its process. The next frame has the reason.
     Interrupted,

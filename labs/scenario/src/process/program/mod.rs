@@ -161,9 +161,11 @@ impl Programs {
         PROGRAMS.get().expect("a test target offers its programs before it starts any")
     }
 
+    /// Returns the static name of a service that a guest has named, or `None` if it is not allowed.
+    /// Names that students choose are leaked on first use, up to a limit.
     fn service(name: &str) -> Option<&'static str> {
         static NAMES: Mutex<Vec<&str>> = Mutex::new(Vec::new());
-        if !Programs::are_open() {
+        if !Programs::are_student_defined() {
             return Programs::get().services.iter().copied().find(|service| *service == name);
         }
 
@@ -175,14 +177,14 @@ impl Programs {
     }
 
     /// Whether students design the services and the events.
-    fn are_open() -> bool {
+    fn are_student_defined() -> bool {
         Programs::get().services.is_empty()
     }
 }
 
 /// Returns whether programs run in processes of their own.
 pub fn is_apart() -> bool {
-    super::is_apart()
+    super::uses_separate_processes()
 }
 
 /// A running program of type `P`. It is dropped with its last clone; its tasks continue.
@@ -192,6 +194,7 @@ pub struct Program<P> {
     place: Rc<OnNode<Place<P>>>,
 }
 
+/// Where a program runs: in this process, or in its own.
 enum Place<P> {
     Local(Rc<P>),
     Remote(Remote),
@@ -203,7 +206,8 @@ impl<P> Clone for Program<P> {
     }
 }
 
-/// A value whose destructor is a node's code, although the scenario drops it.
+/// Wraps a value whose destructor is a node's code. When the scenario drops the wrapper, the value
+/// is dropped in that node's context, so that its effects are attributed to the node.
 struct OnNode<T> {
     node: ExternalNode,
     value: Option<T>,
@@ -286,8 +290,9 @@ impl<P> Program<P> {
         self.sim.on(self.node, call.value.as_mut().expect("it has just been set")).await
     }
 
-    /// Shows `is_true` each event that a program in another process reports from now on. A false
-    /// one ends the run. Returns whether the program is in another process.
+    /// Passes `is_true` each event that a program in another process reports from now on. If it
+    /// returns false, the event counts as forged and the run ends. Returns whether the program is
+    /// in another process; if not, this does nothing.
     pub fn audit(&self, is_true: impl FnMut(&Event) -> bool + 'static) -> bool {
         let Place::Remote(remote) = self.place() else { return false };
         remote.audit(Box::new(is_true));

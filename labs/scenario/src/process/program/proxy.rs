@@ -485,10 +485,10 @@ fn may_record(node: Node, event: &Event) -> bool {
         | Event::ShardsSettled {} => false,
         // The kit's events say that a run is complete, or what an operation has returned.
         Event::Logged { name, .. } => {
-            Programs::are_open()
+            Programs::are_student_defined()
                 && !KitEvent::is_reserved(name)
                 && KitEvent::decode(event).is_none()
         }
-        _ => Programs::are_open() || event.action().trace() != Trace::Utrace,
+        _ => Programs::are_student_defined() || event.action().trace() != Trace::Utrace,
     }
 }
