@@ -9,6 +9,7 @@ use grader::delivery::machines;
 use grader::delivery::shard::Shard;
 use grader::grades::decisions::{Decision, Verdict};
 use grader::grades::record::{Seeds, Status, Student};
+use grader::grades::run_state::RunState;
 use grader::grades::store::Store;
 use grader::intake::Submission;
 use grader::runner::seeds;
@@ -131,6 +132,40 @@ fn decisions_from_every_machine_are_merged() {
             [make_decision("alice", Verdict::Zero), make_decision("bob", Verdict::Grade)]
         );
     }
+}
+
+/// Merges two machines, each of which knows the solutions up to the given part to be released.
+/// Returns the numbers of the machines whose ledgers were copied.
+fn merged_ledgers(released: [Option<&str>; 2]) -> Vec<usize> {
+    let folder = temp_dir();
+    let arguments = graded_shards(folder.path(), 2);
+    for (index, path) in arguments.folders.iter().enumerate() {
+        let store = Store::open(path).expect("the folder contains grades");
+        let mut state = RunState::load(&store).expect("the state is readable");
+        state.solved = released[index].map(str::to_owned);
+        state.save(&store).expect("the folder is writable");
+        // Mark the ledger with a former student, whom the merge cannot record again.
+        write_file(path.join("ledger.json"), format!("{{\"former-{}\": {{}}}}", index + 1));
+    }
+
+    // The merge compares the graded files with the solution, and the fixture's hash is made up.
+    let out = Store::create(&arguments.out).expect("the folder is writable");
+    std::fs::create_dir(out.path.join("taken/f")).expect("the folder is writable");
+    let _ = machines::merge(&arguments).expect("the folders are consistent");
+
+    let ledger = std::fs::read_to_string(out.path.join("ledger.json")).expect("the file exists");
+    (1..=2).filter(|number| ledger.contains(&format!("former-{number}"))).collect()
+}
+
+#[test]
+fn the_ledger_of_a_machine_that_missed_a_release_is_skipped_in_any_order() {
+    assert_eq!(merged_ledgers([None, Some("lab2a")]), [2]);
+    assert_eq!(merged_ledgers([Some("lab2a"), None]), [1]);
+}
+
+#[test]
+fn the_ledgers_of_machines_that_know_the_same_releases_are_merged() {
+    assert_eq!(merged_ledgers([Some("lab2a"), Some("lab2a")]), [1, 2]);
 }
 
 #[test]

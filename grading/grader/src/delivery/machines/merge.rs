@@ -2,6 +2,10 @@
 //!
 //! Invariant: nothing is written unless every submission is present exactly once and all were
 //! graded under the same conditions.
+//!
+//! A large class can be split into *shards*, each graded on its own machine into its own grades
+//! folder. Besides the results, the folders hold what staff have decided, and a *ledger* of the
+//! work that has counted so far. These are merged too.
 
 use super::{SHARD_FILE, Shard, ShardRecord};
 use crate::delivery::cli::MergeArguments;
@@ -139,13 +143,20 @@ fn copy_seeds(folders: &[Store], secret_seeds: &Value, out: &Store) -> Result<()
 
 /// Copies the decisions, choices, ledgers, releases and adjustments of all folders.
 fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
+    // Find the last part whose solution any folder knows to be released. Do so before the first
+    // ledger is copied, so that the order of the folders does not decide which ones are skipped.
+    let mut last_released = out.released()?;
+    for folder in folders {
+        last_released = last_released.max(folder.released()?);
+    }
+    RunState::reset(out, last_released.clone())?;
+
     Decisions::merge(folders, out)?;
     for folder in folders {
-        RunState::reset(out, out.released()?.max(folder.released()?))?;
         Choices::copy(folder, out)?;
         // Skip the ledger of a machine that did not know about a release. It may have recorded
         // copies of the solution.
-        if folder.released()? >= out.released()? {
+        if folder.released()? == last_released {
             Ledger::copy(folder, out)?;
         }
         Releases::copy(folder, out)?;
@@ -158,6 +169,7 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
 
 /// Fails if any machine saw a submission for which there are no results.
 fn check_complete(folders: &[Store], results: &ResultsById<'_>) -> Result<(), CliError> {
+    // Group the missing IDs by the shard that should have graded them, as (number, total).
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
         let Some(ShardRecord { shard, submissions }) =
