@@ -1,9 +1,13 @@
 //! Sanitizes names and paths chosen by students.
+//!
+//! A student's file names reach messages, and become submission *IDs*, which name files in the
+//! grades folder and appear in shell commands. An ID consists of lowercase ASCII letters, digits,
+//! `-` and `_`.
 
 use super::archives;
 use std::collections::BTreeSet;
 
-/// Maximum length of an ID.
+/// Maximum length of an ID, not counting the number that [`Ids::assign`] adds to a duplicate.
 const MAX_ID_CHARS: usize = 32;
 /// File names that are reserved on Windows.
 const RESERVED_NAMES: [&str; 6] = ["con", "prn", "aux", "nul", "com", "lpt"];
@@ -115,6 +119,8 @@ impl Ids {
         let words: Vec<String> =
             words.iter().map(|word| to_id(word)).filter(|word| !word.is_empty()).collect();
         let first = words.first().cloned().unwrap_or_else(|| "student".to_owned());
+        // The number may take the ID past `MAX_ID_CHARS`. Do not shorten it with `with_suffix`:
+        // stored results and decisions are filed under the ID, so it must never change.
         let numbered = (2..).map(|number| format!("{first}-{number}"));
         let mut unused = words.into_iter().chain(numbered).filter(|id| !self.used.contains(id));
         let id = unused.next().unwrap_or(first);

@@ -309,6 +309,26 @@ fn ids_do_not_depend_on_other_submissions() {
     }
 }
 
+/// Stored grades are filed under these IDs, so the number must not shorten a long one.
+#[test]
+fn a_duplicate_id_gets_a_number_and_is_not_shortened() {
+    for (name, expected_lengths) in [("alice".to_owned(), [11, 13]), ("a".repeat(32), [32, 34])] {
+        // The same person has two submissions, so even the hash of the name is the same.
+        let submitter =
+            format!("  :submitters:\n  - :name: {name}\n    :email: {name}@example.org");
+        let metadata = format!("submission_301:\n{submitter}\nsubmission_302:\n{submitter}\n");
+        let fixture = Fixture::with_files(&[
+            ("export/submission_metadata.yml", metadata.as_bytes()),
+            ("export/submission_301/election.rs", CODE),
+            ("export/submission_302/election.rs", CODE),
+        ]);
+        let contents = fixture.find();
+        let [first, second] = ids(&contents)[..] else { panic!("expected two submissions") };
+        assert_eq!(second, format!("{first}-2"));
+        assert_eq!([first.len(), second.len()], expected_lengths);
+    }
+}
+
 /// Some Windows programs write file names in uppercase.
 #[test]
 fn course_files_are_found_in_any_letter_case() {
