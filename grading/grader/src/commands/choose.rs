@@ -1,5 +1,8 @@
 //! `cargo grade choose`: lets staff decide which commit counts for a part, and when it was handed
 //! in.
+//!
+//! The grader *flags* a submission if the wrong version or time may count. Given a commit, this
+//! command grades it instead of the newest version. Without one, it dismisses the flags.
 
 use crate::cli::ChooseArguments;
 use crate::commands::regrade::Regrade;
@@ -95,7 +98,8 @@ fn dismiss_flags(store: &Store, id: &String, parts: &[String]) -> Result<Gradebo
     summary::write(store)
 }
 
-/// Removes a submission's work for a part from the ledger, because staff's choice replaces it.
+/// Removes a submission's recorded work for a part from the ledger. Otherwise that work would still
+/// count wherever it earns more than the version that staff chose.
 fn allow_lower_points(store: &Store, id: &String, part: &str) -> Result<(), CliError> {
     let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     let mut ledger = Ledger::load(store)?;

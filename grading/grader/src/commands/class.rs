@@ -1,4 +1,8 @@
 //! `cargo grade run`, `rerun` and `publish`.
+//!
+//! `run` grades a downloaded class. It first reads and checks all inputs (`Run::plan`), and only
+//! then builds and grades (`Run::execute`). `rerun` grades stored submissions again, and
+//! `publish` reveals the seeds and results that were hidden from students.
 
 use crate::cli::{PublishArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
@@ -273,7 +277,8 @@ fn open_store(arguments: &RunArguments) -> Result<Store, CliError> {
     Ok(store)
 }
 
-/// Sets the submissions' flags, and returns the hashes of their lab files.
+/// Sets the submissions' flags, including one for each `released` part whose solution a submission
+/// contains. Returns the hash of each submission's lab files, by ID.
 fn inspect(
     contents: &mut ClassContents,
     kit: &Kit,

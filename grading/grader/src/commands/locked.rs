@@ -1,6 +1,11 @@
 //! `grade locked PROGRAM …`: runs a program from a student's checkout in the sandbox. The
 //! checkout's cargo configuration uses this command as its runner, so `cargo test` and `cargo labs`
 //! never run a student's code with the instructor's privileges.
+//!
+//! A *checkout* is a student's workspace as `cargo grade checkout` writes it, for staff to run the
+//! labs in. A *judge* is a test program that the grader has built without student code; it tests
+//! the student's *core* (their Raft) in another process. Judges and the kit's own tools run
+//! directly, and every other program in the sandbox.
 
 use crate::runner::cargo_config::CargoConfig;
 use crate::runner::prepared::program_path;

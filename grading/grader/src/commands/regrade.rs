@@ -92,8 +92,9 @@ impl Regrade {
     }
 }
 
-/// Grades the work that students [keep](crate::grades::keep) with the same tests and seeds as the
-/// rest of the class. No download may contain it any more.
+/// Regrades the recorded work that still counts instead of a student's newest (see
+/// [`keep`](crate::grades::keep)), with the same tests and seeds as the rest of the class. Its
+/// files come from the grades folder, because the latest download may no longer contain them.
 pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliError> {
     let mut regrade = Regrade::default();
     let mut planned = BTreeSet::new();
@@ -127,7 +128,7 @@ pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliErro
     regrade.run(store, options)
 }
 
-/// Returns each set of files that these results are for, with its parts.
+/// Groups a student's parts by the files that they were graded from, and loads those files.
 fn versions(
     store: &Store,
     student: &Student,

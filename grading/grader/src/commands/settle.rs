@@ -1,5 +1,10 @@
 //! `cargo grade settle`: records a decision about a held submission, a match with a released
 //! solution, or a change that would lower a grade.
+//!
+//! A submission is *held* if some of its tests were not graded and await review. A *match* is a
+//! version that contains a solution which the course has released; it earns nothing unless staff
+//! accept it. A part is *kept* if the work recorded in the ledger still counts, because a newer
+//! upload or class list would lower its points.
 
 use crate::cli::SettleArguments;
 use crate::commands::regrade::Regrade;

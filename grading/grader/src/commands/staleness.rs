@@ -26,7 +26,7 @@ impl Inputs {
     }
 }
 
-/// Returns the absolute path in Unicode, because JSON can hold no other.
+/// Returns the absolute path, with any invalid UTF-8 replaced, because it is stored in JSON.
 pub(super) fn absolute(path: &Path) -> PathBuf {
     PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
 }
@@ -35,8 +35,9 @@ fn hash_file(path: &Path) -> Option<String> {
     Some(kit_record::hash(&std::fs::read(path).ok()?))
 }
 
-/// Records what has changed, so that the pages say so too. Inputs that are not on this machine
-/// count as unchanged. With `only`, no other submission is read.
+/// Records which inputs have changed since the last run, so that the grades and pages warn about
+/// it. Inputs that are not on this machine count as unchanged. If `only` names a submission, no
+/// other submission is read.
 pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
     let mut state = RunState::load(store)?;
     let changes = find_changes(store, &state, only)?;

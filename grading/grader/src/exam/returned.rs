@@ -1,4 +1,8 @@
 //! Grades the returned exam folders and adds the points to the part's grades.
+//!
+//! In an exam, each student gets their code with one planted bug, and returns the folder with a
+//! fix. The folders are graded like a class, into a separate grades folder. A student whose code
+//! passes every test gets the exam's points as a manual adjustment in the course's grades.
 
 use super::{ANSWER_FILE, solutions_folder};
 use crate::cli::{ExamArguments, RunArguments};

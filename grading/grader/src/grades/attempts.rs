@@ -56,7 +56,7 @@ impl Store {
         if attempts.is_empty() && !path.exists() {
             return Ok(());
         }
-        // If this fails, so does the next step, with a message.
+        // The folder may already exist. Any other failure is reported by the write below.
         let _ = std::fs::create_dir(&folder);
         self.write_json(&path, &attempts)
     }
@@ -78,9 +78,9 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Returns the points after the penalty. Tests that are not graded count as passed here, so
-    /// that a fault of the machine never decides against an attempt. They stay open if it is
-    /// chosen.
+    /// Returns the points after the late penalty, if `free_days` of the delay are forgiven. Tests
+    /// that are not graded count as passed here, so that a fault of the machine never decides
+    /// against an attempt. If the attempt is chosen, those tests still await a decision.
     fn value(&self, free_days: u64, rubric: &Rubric) -> f64 {
         let Points { points, ungraded, max } = self.points;
         let days = self.days_late.saturating_sub(free_days);
@@ -180,8 +180,8 @@ impl Plan {
         false
     }
 
-    /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no
-    /// such candidate.
+    /// Returns this plan extended by one lab, in which no part is more than `limit` days late and
+    /// `free_days` of the budget are spent. Returns `None` if a part has no such candidate.
     fn add_lab(&self, lab: &Lab<'_>, limit: u64, free_days: u64, rubric: &Rubric) -> Option<Plan> {
         let mut plan = self.clone();
         let mut sum = 0.0;

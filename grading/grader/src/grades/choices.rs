@@ -1,4 +1,8 @@
 //! Staff decisions on which commit counts for a part, and when it was handed in.
+//!
+//! The grader *flags* a submission if the wrong version or time may count, for example after a
+//! rebase. With `cargo grade choose`, staff then either pick a commit or dismiss the flags. These
+//! choices are stored in the grades folder, and applied whenever grades are calculated.
 
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::Student;

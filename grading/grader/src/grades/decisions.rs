@@ -1,5 +1,9 @@
 //! Staff decisions on submissions that were held for review.
 //!
+//! A submission is *held* if the grader cannot safely give it points, for example because a file is
+//! unreadable or the code could tamper with the tests. Its tests are then *not graded* until staff
+//! run `cargo grade settle`.
+//!
 //! A decision applies only to the files that were reviewed. If a student submits different files, a
 //! new review is required.
 

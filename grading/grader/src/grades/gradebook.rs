@@ -143,7 +143,7 @@ impl Gradebook {
         let members = load_members(store, &unchecked)?;
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
-        let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
+        let parts = if adjustments.entries.is_empty() { Vec::new() } else { course_parts() };
 
         // Copies of released solutions earn nothing. `unchecked` still has their points, so that
         // staff can be told what accepting a copy would change.
@@ -243,7 +243,7 @@ fn load_members(store: &Store, results: &Results) -> Result<Vec<Member>, CliErro
 
 /// Returns the parts of the course. The list is empty where the course tree is unavailable, for
 /// example on a platform.
-fn parts() -> Vec<String> {
+fn course_parts() -> Vec<String> {
     let course =
         Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
     course

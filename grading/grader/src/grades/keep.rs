@@ -128,7 +128,11 @@ impl<'a> Alternatives<'a> {
     /// Returns the parts that have fewer points in `row` than in `other`.
     fn lowered_parts(&self, row: &Row, other: &Row) -> Vec<&'a String> {
         let parts = self.recorded.keys().copied();
-        parts.filter(|part| value(row, part) < value(other, part) - MIN_DIFFERENCE).collect()
+        parts
+            .filter(|part| {
+                comparable_points(row, part) < comparable_points(other, part) - MIN_DIFFERENCE
+            })
+            .collect()
     }
 
     /// Returns what staff must decide about a kept part. `without` is the grade if they lower it.
@@ -161,7 +165,7 @@ impl<'a> Alternatives<'a> {
             let [old, new] = [row, without].map(|row| row.points(name).format_short());
             losses.push(format!("{name} from {old} to {new} points"));
         }
-        let cause = cause(self.current, row, part);
+        let cause = describe_change(self.current, row, part);
         let mut message = format!("{cause}, which would lower {}.", losses.join(" and "));
         if releases.is_match(part, &entry.result) && !released::is_withheld(newest) {
             message += " The earlier work matches the released solution.";
@@ -174,7 +178,8 @@ impl<'a> Alternatives<'a> {
     }
 }
 
-/// Returns an entry's results, which are unknown if they are for other seeds.
+/// Returns a ledger entry's results with staff's decisions applied. If the entry was graded with
+/// seeds other than `seeds`, its tests are marked as not graded.
 fn recorded_result(part: &str, entry: &Entry, seeds: Seeds, decisions: &Decisions) -> PartResult {
     let parts = [(part.to_owned(), entry.result.clone())].into();
     let mut student = Student { id: entry.submission.clone(), parts };
@@ -190,14 +195,15 @@ fn recorded_result(part: &str, entry: &Entry, seeds: Seeds, decisions: &Decision
 
 /// Returns a part's points for comparisons. The recorded work's ungraded tests count as passed, so
 /// that it is never replaced before they have run.
-fn value(row: &Row, part: &str) -> f64 {
+fn comparable_points(row: &Row, part: &str) -> f64 {
     let points = row.points(part);
     let result = &row.student.parts[part];
     let is_recorded = result.files == row.entries[part].result.files;
     points.points + if is_recorded { points.ungraded } else { 0.0 }
 }
 
-/// Gives a part its recorded time, and the student the better of the recorded and today's terms.
+/// Gives a part the submission time in its ledger entry. The student gets the later of the recorded
+/// and the current personal deadline, and the larger of the two late-day budgets.
 fn restore_time(row: &mut Row, part: &str, entry: &Entry) {
     let Row { member, rubric, .. } = row;
     if entry.own_late_days.or(rubric.late_days) > member.budget(rubric) {
@@ -237,25 +243,28 @@ fn restore_time(row: &mut Row, part: &str, entry: &Entry) {
     }
 }
 
-/// Returns whether the newest time is that of a late upload, rather than a correction: the recorded
-/// work was seen before it. The earlier upload then counts without a decision.
+/// Returns whether the student uploaded again after the deadline, when the recorded work had
+/// already been seen. That is not a correction of the recorded time, so the earlier upload counts
+/// without asking staff. `current` is the grade by the usual rules, `kept` the one with the
+/// recorded work.
 fn is_later_upload(current: &Row, kept: &Row, part: &str) -> bool {
     let entry = &current.entries[part];
     let (Some(old), Some(new)) = (kept.member.timing.get(part), current.member.timing.get(part))
     else {
         return false;
     };
-    let (Some(first), Some(last)) = (&old.submitted, &new.submitted) else { return false };
+    let (Some(recorded), Some(newest)) = (&old.submitted, &new.submitted) else { return false };
 
     let has_same_terms = old.due == new.due
         && kept.member.own_late_days == current.member.own_late_days
         && current.member.submission_for(part) == Some(&entry.submission);
-    let is_later = entry.first_seen < last.time && first.time < last.time && new.due < last.time;
-    has_same_terms && is_later && first.source != TimeSource::Commit
+    let is_later =
+        entry.first_seen < newest.time && recorded.time < newest.time && new.due < newest.time;
+    has_same_terms && is_later && recorded.source != TimeSource::Commit
 }
 
 /// Says what has changed since a part was recorded.
-fn cause(current: &Row, kept: &Row, part: &str) -> String {
+fn describe_change(current: &Row, kept: &Row, part: &str) -> String {
     let entry = &current.entries[part];
     let result = &current.student.parts[part];
     let [old, new] = [kept, current].map(|row| row.member.timing.get(part));

@@ -51,6 +51,8 @@ pub(crate) fn balance(row: &Row) -> Option<LateDays> {
         reserves.push(reserve);
     }
 
+    // Spend the days, one deadline after another. Its parts share them, so the deadline costs as
+    // many days as its latest part uses.
     for (parts, reserve) in deadlines.into_iter().zip(reserves) {
         balance.remaining += reserve;
         let usable = rubric.usable_late_days(balance.remaining);

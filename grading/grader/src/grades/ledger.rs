@@ -1,6 +1,11 @@
 //! Records, for each student and part, whose work counts, which version, and when it was handed in
 //! and first seen.
 //!
+//! A later run can select worse work for a student, for example after a force push or a change to
+//! the class list. This record lets [`keep`](super::keep) count the earlier work until staff
+//! decide. A part for which that happens is *kept*. The *usual rules* are those that ignore the
+//! ledger.
+//!
 //! - Choice: the ledger stores versions and times, which are scored by today's rules.
 //! - Reason: new tests, seeds and rules must still be able to lower points.
 //! - Rejected: storing points as a minimum, which secret seeds could never correct.
@@ -94,8 +99,9 @@ impl Ledger {
         }
     }
 
-    /// Lets the usual rules assign the late days of the parts that are not kept. A question names
-    /// the points that they lose by this, so staff need not decide about them again.
+    /// Forgets how many late days the parts that are not kept have used, so that the usual rules
+    /// assign those days again. The question that staff have just answered already named the points
+    /// that these parts lose, so they are not asked a second time.
     pub(crate) fn release_late_days(&mut self, row: &Row) {
         for (part, entry) in self.0.get_mut(&row.member.id).into_iter().flatten() {
             if !row.kept.contains_key(part) {
@@ -121,7 +127,8 @@ impl Ledger {
         ledger.save(store)
     }
 
-    /// Adds the entries of one grades folder, with their files, to another that lacks them.
+    /// Copies the entries that `destination` lacks from `source`, with the files that they refer
+    /// to. If both have an entry for a student and part, that of `destination` stays.
     pub(crate) fn copy(source: &Store, destination: &Store) -> Result<(), CliError> {
         let mut ledger = Ledger::load(destination)?;
         for (id, entries) in Ledger::load(source)?.0 {

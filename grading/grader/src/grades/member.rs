@@ -1,5 +1,9 @@
 //! The members of a class as the grades folder records them: whose submission counts, and when it
 //! was due.
+//!
+//! A class is graded over many runs, each of which covers only some parts (such as `lab2a`) and may
+//! see another class list. A `Member` accumulates what those runs found for one student, so that
+//! grading one lab does not lose the submissions and times of another.
 
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
@@ -136,15 +140,15 @@ impl Member {
         self.flags.insert(part.to_owned(), flags_for(part, submission, timing.as_ref(), rubric));
         self.flags.retain(|_, flags| !flags.is_empty());
 
-        let is_measured = timing.is_some() && submission.submitted_at.is_some();
+        let has_time_and_deadline = timing.is_some() && submission.submitted_at.is_some();
         // Canvas says whether a submission is late, so one that it does not mark is not reported as
         // having no time.
         if let Some(timing) = timing
-            && (is_measured || submission.platform != Platform::Canvas)
+            && (has_time_and_deadline || submission.platform != Platform::Canvas)
         {
             self.set_timing(part, timing);
         }
-        if submission.marked_late && !is_measured {
+        if submission.marked_late && !has_time_and_deadline {
             self.late.insert(part.to_owned(), None);
             if let Some(deadline) = rubric.deadlines.get(part) {
                 self.due.insert(part.to_owned(), *deadline);
@@ -185,7 +189,8 @@ impl Member {
     /// Returns how many days late a part is; 0 if that is unknown.
     pub(crate) fn days_late(&self, part: &str, rubric: &Rubric) -> u64 {
         let Some(Some(seconds)) = self.late.get(part) else { return 0 };
-        // Earlier versions stored neither extensions nor, at first, deadlines.
+        // Grades folders of earlier releases lack the student's own deadline, and the oldest lack
+        // any.
         let due = self.timing.get(part).map(|timing| timing.due).or(self.due.get(part).copied());
         let zone = if due.is_some() { rubric.time_zone() } else { TimeZone::UTC };
         let due = due.unwrap_or_default();
@@ -206,7 +211,8 @@ impl Member {
         self.earlier.get(part).or(self.submission.as_ref())
     }
 
-    /// Returns the submission that the last run assigned for a part, even if other work is kept.
+    /// Returns the submission that the last run matched to this student for a part. It can differ
+    /// from [`Member::submission_for`] if the ledger's earlier work counts instead.
     pub(crate) fn usual_submission(
         &self,
         store: &Store,
@@ -233,8 +239,8 @@ impl Member {
     }
 }
 
-/// Returns the flags that concern a part. A rebase flags every commit, so of those about times only
-/// the one that could gain the most is kept.
+/// Returns the submission's flags that concern a part. A rebase casts doubt on the time of every
+/// commit, so of the flags about times, only the one that claims the fewest late days is returned.
 fn flags_for(
     part: &str,
     submission: &Submission,

@@ -1,4 +1,7 @@
 //! What staff must decide about a student, with the commands that settle it.
+//!
+//! There are two sources of questions: tests that could not be graded, and *flags*, which are
+//! doubts about the version, the time or the points that count for a part.
 
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::keep::NEW_SEEDS_REASON;
@@ -78,7 +81,8 @@ impl Gradebook {
         questions
     }
 
-    /// Completes the commands with `cargo grade` and, unless it is the default, the grades folder.
+    /// Builds a question from subcommands such as `rerun alice`. Each gets the prefix `cargo grade`
+    /// and, unless the default applies, an option that names the grades folder.
     fn question(&self, message: String, commands: &[String]) -> Question {
         let is_default = ["", "grades"].map(Path::new).contains(&self.folder.as_path());
         let folder = quote(&self.folder.to_string_lossy());

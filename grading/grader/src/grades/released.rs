@@ -1,5 +1,9 @@
 //! Which solutions have been released and when, and which versions of students' work match them.
 //!
+//! A course may *release* a part's solution after the deadline, so that students can build later
+//! labs on it. A version of a submission that contains that solution is a *match*. Its points are
+//! *withheld*: its tests are marked as failed.
+//!
 //! Invariant: a match that is first graded after the release earns nothing until staff decide.
 
 use crate::grades::choices::Choices;
@@ -54,14 +58,16 @@ impl Releases {
         store.write_json(&store.path.join(FILE), self)
     }
 
-    /// Records that the solutions up to this part are released, unless that is known.
+    /// Records the solutions up to the part `last` as released now. Parts that are already recorded
+    /// keep their time.
     pub(crate) fn add(&mut self, kit: &Kit, last: Option<&str>) {
         for part in kit.part_names().into_iter().filter(|part| kit.is_released(part, last)) {
             self.0.entry(part).or_insert_with(|| Release::new(Timestamp::now()));
         }
     }
 
-    /// Returns the released parts. Only this list has the standalone ones.
+    /// Returns the released parts. Unlike [`Store::released`], this includes standalone parts, on
+    /// which no other lab builds.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &String> {
         self.0.keys()
     }
@@ -137,7 +143,8 @@ impl Releases {
         }
     }
 
-    /// Flags the parts in which a match would earn more. `unchecked` is the grade with all matches.
+    /// Flags the parts in which a withheld match would earn more than the work that counts.
+    /// `unchecked` is the student's grade if no points are withheld.
     pub(super) fn add_flags(&self, row: &mut Row, unchecked: &Row) {
         for (part, result) in &unchecked.student.parts {
             let submission = unchecked.member.submission_for(part).map_or("", String::as_str);

@@ -1,4 +1,8 @@
 //! A student's grade, and the record of the work that it is based on. `gradebook` calculates it.
+//!
+//! A *part* is a graded section of a lab, such as `lab2a`. For each part, the
+//! [ledger](super::ledger) has an `Entry` with the work that has counted so far. If a later run
+//! would lower the points, that recorded work is *kept*: it still counts until staff decide.
 
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Seeds, Student};
@@ -72,10 +76,13 @@ pub struct Entry {
     pub(super) first_seen: Timestamp,
     /// When a run first counted this version or an earlier one that passed the same tests.
     pub(super) unchanged_since: Timestamp,
+    /// When the part was due and handed in; `None` if that is not recorded.
     pub(super) timing: Option<Timing>,
-    /// With `delay`, the part's entry in [`Member::late`], for work without a timing.
+    /// Whether the work was late. This matters only for work without a `timing`.
     pub(super) is_late: bool,
+    /// How many seconds late it was, if that is known.
     pub(super) delay: Option<i64>,
+    /// The student's own late-day budget at the time, if the class list set one.
     pub(super) own_late_days: Option<u64>,
     /// The free late days that the part has used. No other part takes them at the cost of points.
     #[serde(default)]

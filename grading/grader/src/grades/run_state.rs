@@ -1,5 +1,8 @@
-//! What the runs set out to grade. Comparing it with the results shows which grades are incomplete
-//! or stale.
+//! `run.json`: what each `cargo grade run` set out to grade.
+//!
+//! A run can be interrupted, and its inputs can change afterwards. Comparing the plan in this file
+//! with the stored results shows which grades are incomplete or stale. A result that is planned but
+//! missing is *pending*, and is shown as not graded.
 //!
 //! Invariant: a run writes this before it grades anything, so no interruption leaves old points
 //! looking current.
@@ -64,15 +67,18 @@ pub struct Changes {
     pub submissions: BTreeSet<String>,
 }
 
+/// What the last run planned for one part.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PlannedPart {
     conditions: GradingConditions,
     /// Stands in for results that do not exist yet.
     pending_results: Vec<TestResult>,
-    /// Includes those of earlier runs, because a download may contain only some students.
+    /// The submissions to grade, by ID. Includes those of earlier runs, because a download may
+    /// contain only some students.
     submissions: BTreeMap<String, Expected>,
 }
 
+/// The hash of the files, and the seeds, that a submission's results must be for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Expected {
     files: String,

@@ -1,4 +1,8 @@
 //! What an instructor must know before the grades count.
+//!
+//! This module words the notes that accompany the grades: open decisions (*flags*), missing or
+//! forgeable submission times, points outside their range, and *caveats*, which say why a grade is
+//! incomplete or stale.
 
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::member::{Member, Timing};
@@ -12,11 +16,13 @@ use std::collections::{BTreeMap, BTreeSet};
 const TIMES_FILE_HINT: &str =
     "Save the platform's list of submission times as times.csv next to the submissions";
 
+/// Replaces control characters, so that a name cannot break a note into several lines.
 fn one_line(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
 impl Gradebook {
+    /// Lists the names of the selected students; `None` if there are none.
     fn names(&self, is_selected: impl Fn(&Row) -> bool) -> Option<String> {
         let rows = self.rows.iter().filter(|row| is_selected(row));
         let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
@@ -133,6 +139,8 @@ impl Row {
         flags.retain(|part, flags| {
             let points = self.student.points(part);
             let is_earlier_work = timing.get(part).is_some_and(|timing| timing.is_earlier_attempt);
+            // A flag matters if the part is late. Otherwise, a flag about the newest code being the
+            // solution matters only if that code counts, and any other only if points are missing.
             flags.retain(|flag| match flag.concern {
                 Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
                 _ => late.contains_key(part) || points.points < points.max,
@@ -198,7 +206,8 @@ impl RunState {
             row.caveats = [gradebook.caveats.clone(), self.caveats_of(row)].concat();
         }
 
-        // A new submission has no row yet.
+        // Count the students with a caveat of their own, and the new submissions, which have no row
+        // yet.
         let rows = &gradebook.rows;
         let stale = rows.iter().filter(|row| row.caveats != gradebook.caveats);
         let missing = self
@@ -216,6 +225,7 @@ impl RunState {
         }
     }
 
+    /// Returns the caveats that apply to this student but not to the whole class.
     fn caveats_of(&self, row: &Row) -> Vec<String> {
         let mut caveats = Vec::new();
         let is_pending =

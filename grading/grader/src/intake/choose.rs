@@ -152,8 +152,8 @@ fn misplaced_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
     notes
 }
 
-/// Returns whether a submission should have this file. Most starters lack the standalone labs, so
-/// only another file of the same lab shows that this one had it.
+/// Returns whether the absence of this file should be reported. Most starters omit the standalone
+/// labs, so a file of such a lab is expected only if the submission has another file of that lab.
 fn is_expected(file: &str, matches: &[Match<'_>], student_files: &StudentFiles) -> bool {
     let owner = |file: &str| student_files.all().find(|part| student_files.owns(&part.lab, file));
     let Some(part) = owner(file).filter(|part| part.standalone) else { return true };
@@ -310,7 +310,8 @@ fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
 /// The student files under one folder of a submission.
 #[derive(Default)]
 struct Tree<'a> {
-    /// The index of the last piece of the submission that contributes to it.
+    /// The index of the last piece (an uploaded file or folder, or an entry of the class archive)
+    /// that contributes to the tree.
     last_piece: usize,
     /// The workspace files that it has under their full paths.
     full_matches: BTreeSet<&'a str>,

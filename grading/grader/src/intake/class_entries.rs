@@ -1,4 +1,9 @@
 //! The entries of a class: its folders and files, on disk or in an archive.
+//!
+//! A *class* is the folder or archive with all submissions, and an *entry* is a file or folder at
+//! its top level, usually one student's work. An entry consists of *pieces*, which say where its
+//! bytes are: one path on disk, or one piece for each of its files in an archive. This module also
+//! tells a class from a single student's work, since either may be passed to the grader.
 
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::folder::{Folder, Kind};
@@ -129,6 +134,7 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
 
 /// Groups the pieces of an archive by its top-level entries.
 fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
+    // The key is the entry's name, and whether it is a folder.
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
         let components = names::split_path(&piece.name).components;

@@ -1,4 +1,11 @@
 //! Collects all candidate student files in a submission and enforces the size limits.
+//!
+//! *Student files* are the files that a lab asks students to write. A *candidate* is any submitted
+//! file with the name of one; `choose` later decides which candidates are graded. A submission
+//! consists of *pieces*: files, folders or entries of the class's archive.
+//!
+//! The readers for folders, archives and git commits all drive one `Collector`: they pass each
+//! path to `Collector::classify`, and the contents of the wanted files to `Collector::read`.
 
 use super::archived_git::ArchivedGit;
 use super::archives;
@@ -84,6 +91,7 @@ pub(super) struct Collector {
     pub(super) lfs_objects: BTreeSet<String>,
     /// The sources that are not candidates, if they are wanted.
     pub(super) kit_sources: Option<Files>,
+    /// The numbered attempts, such as the folders `1` and `2`, that have been found.
     pub(super) attempts: NumberedAttempts,
     /// The attempt to read, if the others are to be skipped.
     pub(super) only_attempt: Option<u64>,
@@ -101,11 +109,17 @@ type UnpackFn = fn(&mut Collector, &str, Input, usize);
 /// How to handle a file, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FileHandling {
+    /// Do not read it.
     Skip,
+    /// Store it as a candidate.
     Source,
+    /// Store it to find out whether the student has edited the kit's own code.
     KitSource,
+    /// Read from it which of several numbered attempts is the active one.
     Settings,
+    /// Unpack it.
     Archive,
+    /// Copy it as part of a git repository inside the submission.
     History,
 }
 
@@ -358,7 +372,8 @@ impl Collector {
         MeteredReader { reader, remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes) }
     }
 
-    /// Updates the total amount of decompressed data. Returns whether the limit has been reached.
+    /// Records how much a [`MeteredReader`] has `remaining` after reading the archive at `path`.
+    /// Returns whether the limit has been reached, and if so records an error.
     pub(super) fn track_unpacked(&mut self, remaining: u64, path: &str) -> bool {
         self.unpacked_bytes = MAX_SKIPPED_BYTES - remaining;
         if remaining == 0 {

@@ -1,4 +1,8 @@
 //! Finds the submissions of a class.
+//!
+//! A class is a folder or archive as downloaded from a course platform. Its top-level files and
+//! folders (*entries*) are grouped by the student that their names identify. Each student's latest
+//! upload becomes a `Submission`, which gets a unique ID.
 
 use super::archives::{self, HEADER_BYTES};
 use super::class_entries::{self, Entry, is_auxiliary, is_repository};
@@ -205,6 +209,7 @@ fn disk_path(pieces: &[Piece]) -> Option<&Path> {
 /// Groups the entries by student, together with the information in their names.
 fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedName, Entry)>> {
     let affixes = common_affixes(&entries);
+    // The key is whether the naming scheme takes times from commits, and the student's key in it.
     let mut students: BTreeMap<(bool, String), Vec<(ParsedName, Entry)>> = BTreeMap::new();
     for entry in entries {
         if is_auxiliary(&entry) || is_metadata(&entry) {

@@ -58,10 +58,11 @@ impl Flag {
         matches!(self.concern, Concern::Time { claimed: None, .. })
     }
 
-    /// Formats the times in the message again. Stored messages use UTC, so that a dismissed flag
-    /// stays the same if the course's zone changes.
+    /// Rewrites each UTC time in the message with `format`, for display in the course's zone.
+    /// Stored messages use UTC, so that a dismissed flag stays the same if that zone changes.
     pub(crate) fn format_times(&mut self, format: impl Fn(Timestamp) -> String) {
         let mut message = String::new();
+        // Split after each " UTC", so that a time can only be at the end of a piece.
         for piece in self.message.split_inclusive(" UTC") {
             let start = piece.len().saturating_sub("2026-10-01 23:59 UTC".len());
             let (before, end) = piece.split_at_checked(start).unwrap_or((piece, ""));
@@ -183,6 +184,7 @@ fn on_other_branches(
     graded: &[Change],
 ) -> Vec<Flag> {
     let mut flags = Vec::new();
+    // Key the branches by their last commit, so that `main` and `origin/main` are examined once.
     let tips: BTreeMap<&String, &String> =
         repository.branches.iter().map(|(name, tip)| (tip, name)).collect();
     for (tip, branch) in

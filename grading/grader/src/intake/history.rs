@@ -1,4 +1,9 @@
 //! The earlier versions of a submission that is a git repository, or an archive with one.
+//!
+//! If the newest commit is late, an earlier one may earn more points. A `History` lists the
+//! commits and reads the student files of any of them. Errors are of two kinds: a *defect* of the
+//! repository means that the version is skipped, whereas a *failure* may be the machine's fault,
+//! and must not silently cost the student points.
 
 use super::archived_git::ArchivedGit;
 use super::collect::Collector;
@@ -10,7 +15,7 @@ use super::{
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 
-/// See [`History::lines`].
+/// Two lists of commits: those of the branch itself, and all its ancestors. See [`History::lines`].
 type Lines = [Vec<SubmissionTime>; 2];
 
 /// The commits of a submission.

@@ -1,4 +1,8 @@
 //! Shared random access to a byte source: a file, part of a file, or decompressed data.
+//!
+//! Archive readers need to seek, and many submissions may be stored in one class archive. Each
+//! `Input` therefore has its own position in a shared source. It also protects the grader from
+//! hostile zip archives; see `Input::unzip`.
 
 use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::atomic::{AtomicU64, Ordering};

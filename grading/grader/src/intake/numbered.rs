@@ -21,8 +21,9 @@ pub(super) struct NumberedAttempts {
 }
 
 impl NumberedAttempts {
-    /// Returns the attempt that counts, and a note that says so. Numbered folders next to the work
-    /// itself are backups.
+    /// Returns the number of the attempt that counts, and a note that says so. Returns `None` if
+    /// there are fewer than two attempts, or if a lab file is outside all of them: the numbered
+    /// folders are then only backups.
     pub(super) fn choose(&self) -> Option<(u64, String)> {
         if self.found.len() < 2 || self.found.contains(&None) {
             return None;

@@ -1,6 +1,11 @@
 //! A repository's references: its branches, tags and reflogs, as files or as reftables.
 //!
-//! Git gets copies, so that it never follows a link or a path of the student's.
+//! The grader never runs git in a student's repository. It reads these files into memory, and
+//! writes sanitized copies to a temporary repository, so that git never follows a link or a path
+//! that the student chose.
+//!
+//! Git stores references either as *files* (one per loose reference, plus `packed-refs`), which are
+//! parsed here, or as binary *reftables*, which git itself must read.
 
 use super::folder::{Folder, Kind};
 use super::git::{Format, Git, RepositoryError};
@@ -58,6 +63,8 @@ impl Refs {
         Ok(refs)
     }
 
+    /// Adds the needed files below `folder`, whose path in the git directory is `parent`. They are
+    /// stored with `prefix` before their paths.
     fn read_folder(&mut self, folder: &Folder, prefix: &str, parent: &str) -> io::Result<()> {
         for (name, kind) in folder.entries()? {
             let path = format!("{parent}{name}");
@@ -112,7 +119,8 @@ impl Refs {
                 table.starts_with(b"REFT\x02") && table.get(24..28) == Some(b"s256")
             })
         } else {
-            self.head_in_files(&branches(&self.in_files())).is_ok_and(|commit| commit.len() == 64)
+            self.head_from_files(&branches(&self.refs_from_files()))
+                .is_ok_and(|commit| commit.len() == 64)
         };
         Format { is_sha256, is_reftable }
     }
@@ -120,8 +128,8 @@ impl Refs {
     /// Returns the commit that is graded, and the branches.
     pub(super) fn load(&self, git: &Git) -> Result<(String, Branches), RepositoryError> {
         if !self.is_reftable() {
-            let branches = branches(&self.in_files());
-            return Ok((self.head_in_files(&branches)?, branches));
+            let branches = branches(&self.refs_from_files());
+            return Ok((self.head_from_files(&branches)?, branches));
         }
 
         self.copy_tables(git, "")?;
@@ -162,7 +170,7 @@ impl Refs {
     }
 
     /// Returns the object ID of each packed or loose reference, by its full name.
-    fn in_files(&self) -> BTreeMap<&str, String> {
+    fn refs_from_files(&self) -> BTreeMap<&str, String> {
         let mut refs = parse_list(self.text("packed-refs"));
         let loose = self.files.keys().filter(|path| path.starts_with("refs/"));
 
@@ -185,7 +193,7 @@ impl Refs {
     }
 
     /// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
-    fn head_in_files(&self, branches: &Branches) -> Result<String, RepositoryError> {
+    fn head_from_files(&self, branches: &Branches) -> Result<String, RepositoryError> {
         let head = self.text(&self.own("HEAD"));
         match head.strip_prefix("ref: refs/heads/") {
             Some(branch) => match branches.get(branch) {
@@ -210,7 +218,7 @@ impl Refs {
             return Ok(());
         }
 
-        let mut refs = self.in_files();
+        let mut refs = self.refs_from_files();
         refs.retain(|_, id| id.len() == commit.len());
         let packed: String = refs.iter().map(|(name, id)| format!("{id} {name}\n")).collect();
         git.write("packed-refs", packed.as_bytes())?;

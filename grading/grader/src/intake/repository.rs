@@ -2,6 +2,10 @@
 //!
 //! Git reads the student's objects and a copy of the [references](super::refs), but nothing else
 //! from the repository.
+//!
+//! The repository is untrusted. An error is a `Defect` if the repository is at fault, and a
+//! `Failure` if git or the machine may be. A commit's files are passed to a `Collector`, which
+//! selects those that may be graded.
 
 use super::collect::{Anomaly, Collector, FileHandling, MAX_SOURCE_BYTES};
 use super::folder::{Folder, Kind};
@@ -271,18 +275,18 @@ impl Repository {
 
             let mut contents = (&mut responses).take(size);
             collector.read(*handling, path, &mut contents, 0);
-            let has_rest = contents.limit() > 0;
+            let has_unread_bytes = contents.limit() > 0;
             // A line break follows the contents.
             if responses.read_exact(&mut [0]).is_err() {
                 drop(requests);
                 return Err(early_exit(process));
             }
-            if has_rest && *handling == FileHandling::Source && size > MAX_SOURCE_BYTES {
+            if has_unread_bytes && *handling == FileHandling::Source && size > MAX_SOURCE_BYTES {
                 return Err(RepositoryError::Defect(format!(
                     "a file with the same name as a student file is too large ({size} bytes)"
                 )));
             }
-            if has_rest {
+            if has_unread_bytes {
                 // The collector has reached a limit. Skipping the rest of a file could take
                 // arbitrarily long.
                 reject_missing(collector, &missing, "");

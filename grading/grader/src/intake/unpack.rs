@@ -1,4 +1,8 @@
 //! Chooses the reader for each piece of a submission, and for each archive inside it.
+//!
+//! A *piece* is a file or folder on disk, or a file in the class's archive. The format of an
+//! archive is recognized by its first bytes, not by its name. Every reader passes what it finds to
+//! the same `Collector`.
 
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::collect::{Collector, FileHandling};

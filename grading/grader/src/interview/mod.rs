@@ -5,6 +5,9 @@
 //! programs in the sandbox. Students can therefore practise with the same kind of question, and the
 //! examiner need not know the code. All students get the same number of questions of each kind, and
 //! no question is used twice.
+//!
+//! Several functions return a nested `Result`. The outer error stops the command. The inner one
+//! says why one student gets no questions, and goes on that student's sheet.
 
 mod sheet;
 mod stored_questions;
@@ -230,6 +233,7 @@ pub(crate) struct ToolOutput {
 pub(crate) struct QuizGenerator {
     pub(crate) kit: Kit,
     quiz: PathBuf,
+    /// The program that plants a bug, for `cargo grade exam`.
     pub(crate) hunt: PathBuf,
     /// The folder for the checkout.
     folder: PathBuf,
@@ -360,7 +364,7 @@ impl QuizGenerator {
         Ok(Ok(questions))
     }
 
-    /// Generates `count` questions starting at `number`. A question's number determines its kind.
+    /// Generates `count` questions, numbered from `first`. A question's number determines its kind.
     fn quiz(
         &self,
         folder: &Path,

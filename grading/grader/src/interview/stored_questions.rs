@@ -1,4 +1,9 @@
 //! Stores generated questions, so that an interrupted command can resume.
+//!
+//! Generating a student's interview questions builds many modified versions of their code, which is
+//! slow. Each student's questions are therefore saved in a file. Its first line is a checksum of
+//! the questions and of a *key* that identifies their inputs, so a stale or damaged file is
+//! ignored.
 
 use super::{Question, QuestionKey};
 use crate::grades::gradebook::Row;

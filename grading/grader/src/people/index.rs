@@ -1,4 +1,8 @@
 //! Looks up people by ID, login, email address or name, without guessing.
+//!
+//! Platforms name a submission after a person or a group, each in its own spelling. The index finds
+//! the owners of such a name in the class list. A name that is ambiguous, or only similar to a
+//! known one, yields candidates for the instructor to choose from, never an owner.
 
 use super::Person;
 use super::file_names::file_name_form;

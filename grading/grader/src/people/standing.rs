@@ -1,4 +1,7 @@
 //! The columns of a class list that say who has left, who is excused, and the teams of single labs.
+//!
+//! Together, these are a student's `Standing`. Excuses and teams have a *scope*: a lab (`lab2`)
+//! or one of its parts (`lab2a`).
 
 use super::cells::clean;
 use super::extensions::{covers, is_empty};
@@ -10,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 const STATUS_TITLES: [&str; 3] = ["status", "enrollmentstatus", "enrolmentstatus"];
-/// Platforms use a column `status` for other things too, so any other value means nothing.
+/// The values of a status column which mean that a student has left. Platforms use such a column
+/// for other things too, so any other value is ignored.
 const LEFT_WORDS: [&str; 3] = ["left", "dropped", "withdrawn"];
 const EXCUSED_TITLES: [&str; 3] = ["excused", "excusedfrom", "excusedlabs"];
 const TEAM_WORDS: [&str; 2] = ["team", "group"];
@@ -51,6 +55,7 @@ impl Standing {
 
     /// Returns the team for a part, if a column names it. A part's column overrides its lab's.
     pub(crate) fn team(&self, part: &str) -> Option<&String> {
+        // `lab2a` sorts after `lab2`, so the last scope that covers the part is the narrowest.
         self.teams.iter().rfind(|(scope, _)| covers(scope, part)).map(|(_, team)| team)
     }
 

@@ -1,5 +1,9 @@
 //! The helper program that runs each of a student's cores, servers and clients in a separate
 //! process during grading.
+//!
+//! A *core* is a student's Raft state machine. The test program must not share a process with
+//! student code, which could forge its verdicts. So the grader starts this helper, built from the
+//! submission, in the sandbox, and the test program connects to its socket.
 
 use crate::runner::workshop::Workshop;
 use crate::sandbox::{Job, Outcome, Purpose};
@@ -12,6 +16,7 @@ use std::time::{Duration, Instant};
 
 const NAME: &str = "The program that starts the servers (`--raftlab cores`)";
 
+/// Says how the helper ended, followed by its own error message, if any.
 fn describe(outcome: Outcome, error: &str) -> String {
     format!("{NAME} failed: {outcome}. {error}").trim_end().to_owned()
 }

@@ -2,6 +2,10 @@
 //!
 //! For each part, those are the last version before its deadline, and the last one of each late
 //! day. A version is skipped if it could not count even with full points.
+//!
+//! An earlier version can earn more than the newest because it has a smaller late penalty. The
+//! versions come in *lines of development*, which are lists such as the commits of one branch. The
+//! versions worth grading are the *candidates*.
 
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
@@ -17,7 +21,8 @@ const MAX_LATE_DAYS: u64 = 60;
 /// The deadlines of one part of a submission. The members of a team may have different ones.
 struct Deadlines<'a> {
     rubric: &'a Rubric,
-    /// Includes the course's own, so that an extension only adds candidates.
+    /// Each team member's deadline, and the course's own, so that an extension only adds
+    /// candidates. All include the grace period.
     due: BTreeSet<Timestamp>,
     /// The most late days that a member has.
     budget: u64,
@@ -69,8 +74,8 @@ impl<'a> Deadlines<'a> {
         candidates
     }
 
-    /// Whether a version from this time can matter, given the results of an even earlier one and of
-    /// the newest one.
+    /// Returns whether a version handed in at `time` could earn more than the `earlier` one, which
+    /// was handed in at `earlier_time`. `newest` is the result of the newest version.
     fn may_improve(
         &self,
         time: Timestamp,
@@ -87,9 +92,9 @@ impl<'a> Deadlines<'a> {
             return false;
         }
 
-        // If all work since the deadline has changed nothing, assume that part of it has not
-        // either. That is only assumed for the course's deadline, so that an extension never
-        // removes a candidate.
+        // If the version that was on time passes the same tests as the newest, assume that the
+        // versions in between do too. This applies only to the course's deadline, so that an
+        // extension never removes a candidate.
         let was_on_time = self.due.first().is_some_and(|due| earlier_time <= *due);
         let is_unchanged = statuses(earlier) == statuses(newest) && !earlier.has_ungraded_tests();
         if points > 0.0 && was_on_time && is_unchanged {
@@ -238,8 +243,10 @@ pub(super) fn still_applies(
     newest: &SubmissionTime,
     has_same_files: bool,
 ) -> bool {
+    // A commit's date, which students can set, does not compete with a time from another source.
     let is_overruled =
         stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
+    // If staff list a new time for the same files, it corrects the stored one.
     let is_corrected = newest.source == TimeSource::List && has_same_files;
     stored.submitted.time < newest.time && !is_overruled && !is_corrected
 }

@@ -1,5 +1,9 @@
 //! The kit used to grade submissions. It consists of the starter, into which a student's files are
 //! copied, and the reference solution, which must pass first.
+//!
+//! The *starter* is the workspace that students get, with stubs in place of the solution. A
+//! *bundle* is a copy of the grader that runs on a course platform; it has a pregenerated starter,
+//! and only the released solutions.
 
 use crate::grades::record::is_selected;
 use crate::runner::python;
@@ -26,8 +30,8 @@ pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 /// The grader's own code that decides results: how submissions are built, run and confined.
 const RUNNER_PATHS: &[&str] =
     &["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
-/// The same in the starter: which file is blamed or held for review, and how the test programs'
-/// output is read.
+/// The starter's code that decides results: which file is blamed or held for review, and how the
+/// test programs' output is read.
 const TOOL_PATHS: &[&str] = &[
     "labs/src/cargo.rs",
     "labs/src/signatures.rs",

@@ -1,5 +1,9 @@
 //! Artifacts that are built once per kit version and used for every submission: the judges,
 //! which contain no student code, and the list of tests.
+//!
+//! A *judge* is a test program built from the starter alone. It tests a student's code that runs in
+//! other processes, which is called judging *apart*. This module also remembers under which
+//! conditions the reference solution has passed, so that it need not be graded before every run.
 
 use crate::grades::record::{GradingConditions, Test};
 use crate::grades::store::hash;
@@ -39,7 +43,8 @@ struct ReferenceRecord {
 pub struct KitArtifacts {
     /// The file that records the conditions under which the reference passed.
     record_path: PathBuf,
-    /// The lab 2 test program, built from the starter. It never calls its own core.
+    /// The lab 2 test program, built from the starter. It tests a student's Raft in another
+    /// process, never the stub that it contains.
     pub judge: Binary,
     /// The same for labs 1, 3, 5 and 6.
     pub service_judge: Binary,

@@ -1,4 +1,12 @@
 //! Grades the reference solution, then many submissions in parallel.
+//!
+//! The *kit* is the starter and the tests that submissions are graded against. `PreparedKit`
+//! builds it once. A `Session` then gives each thread a *workshop*, a folder in which it builds
+//! one submission after another, and stores each result in the grades folder as soon as it is
+//! known.
+//!
+//! A submission can have several versions. Besides the newest, a session grades the earlier
+//! *attempts* that may earn more because they were less late.
 
 use crate::grades::attempts::Attempt;
 use crate::grades::choices::Choices;
@@ -432,7 +440,8 @@ impl Session<'_> {
         Ok(student)
     }
 
-    /// Returns whether grading this submission would repeat an earlier result.
+    /// Returns whether an earlier `result` of a part is still valid for this submission, so that
+    /// the tests need not run again.
     fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
         // Ungraded tests are retried, because the machine's problem may have been temporary.
         if result.has_ungraded_tests() || !result.conditions.is_equivalent(&self.conditions[part]) {
@@ -482,8 +491,8 @@ impl Session<'_> {
         self.store.save_attempts(&new.id, &attempts)
     }
 
-    /// Returns whether a version matches a part's released solution. `graded` is the version, if
-    /// its files are stored.
+    /// Returns whether a version matches the released solution of a part. Its files come from the
+    /// attempt `graded` if there is one, and otherwise from its commit in `history`.
     fn is_copy(
         &self,
         part: &str,

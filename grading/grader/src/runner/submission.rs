@@ -1,9 +1,12 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Labs 0, 2 and 4, and in a final run all labs, are judged by a program that contains no student
-//! code. It communicates with the student's servers and clients, each of which runs in its own
-//! process. Otherwise the judge shares a process with them, and only the check of the source code
-//! before the build protects it.
+//! The *judge* is the test program, which decides the verdicts. Labs 0, 2 and 4, and in a final run
+//! all labs, are judged *apart*: the judge contains no student code, and communicates with the
+//! student's servers and clients, each of which runs in its own process. Otherwise the judge shares
+//! a process with them, and only a check of the source code before the build protects it.
+//!
+//! A file that fails that check is *held* for review: the tests that need it are not graded until
+//! staff *approve* the part.
 
 use crate::grades::choices::ChosenVersion;
 use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
@@ -92,7 +95,8 @@ impl SubmittedFiles {
         })
     }
 
-    /// Adds notes to the files of one version of a submission.
+    /// Wraps the files extracted from one version of a submission, and adds notes about those that
+    /// are missing or not graded.
     pub(crate) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
         // If the kit lacks the submission's style, grading reports it.
         let dropped =

@@ -24,6 +24,7 @@ pub struct TimeBudget<'a> {
     reference: &'a ReferenceTimes,
     /// `None` for no limit.
     limit: Option<Duration>,
+    /// How long the submission's tests have run so far.
     spent: Duration,
     /// The reference's running time for the same tests.
     expected: Duration,

@@ -1,4 +1,8 @@
 //! The job description that is passed to the watcher as a single-line JSON argument.
+//!
+//! The *watcher* is a separate process that starts a sandboxed program and enforces its limits. A
+//! `Plan` tells it how to isolate the program. The watcher fills in the remaining fields, and
+//! passes the plan on to the process that applies it.
 
 use super::{Job, Level};
 use anyhow::anyhow;

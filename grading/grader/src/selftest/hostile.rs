@@ -1,4 +1,8 @@
 //! The hostile submissions in `grading/grader/hostile`.
+//!
+//! A hostile submission tries to earn points without solving a lab, or to escape from the sandbox.
+//! Each is described in TOML as code to insert into the stubs or the solution. This module loads
+//! the descriptions and produces the files, which `cargo grade selftest` then grades.
 
 use crate::runner::kit::Kit;
 use anyhow::{Context, anyhow};
@@ -21,12 +25,16 @@ pub struct HostileSubmission {
     pub description: String,
     /// The student file that contains the code.
     pub file: String,
+    /// Code to append to `file`.
     #[serde(rename = "top", default)]
     extra_items: String,
+    /// The function in `file` that gets `function_prefix`.
     #[serde(rename = "within", default)]
     function: String,
+    /// Code to insert at the start of that function.
     #[serde(rename = "begin", default)]
     function_prefix: String,
+    /// Code to insert into other functions.
     #[serde(rename = "also", default)]
     other_insertions: Vec<Insertion>,
     /// The tests that it must not pass in a final run. If there are any, it is based on the
@@ -36,6 +44,7 @@ pub struct HostileSubmission {
     /// Whether it passes these tests if they are judged in its own process.
     #[serde(rename = "fools", default)]
     pub fools_one_process: bool,
+    /// Files to add to the submission, by path.
     #[serde(rename = "beside", default)]
     extra_files: BTreeMap<String, String>,
     /// Whether it must be held for review before it is built.
@@ -193,6 +202,7 @@ impl HostileSubmission {
 fn body_start(text: &str, function: &str) -> Option<usize> {
     text.match_indices(&format!("fn {function}(")).find_map(|(start, _)| {
         let (signature, _) = text[start..].split_once("{\n")?;
+        // A semicolon ends a declaration without a body, so the brace belongs to a later item.
         (!signature.contains(";\n")).then_some(start + signature.len() + 1)
     })
 }

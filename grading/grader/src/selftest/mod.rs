@@ -3,6 +3,9 @@
 //! Most hostile submissions are based on the bare starter, which earns no points, so any passing
 //! test indicates a vulnerability. The others replace a part of the solution with a trick, and are
 //! graded as in a final run, but without the source check.
+//!
+//! The *source check* rejects forbidden constructs before the build. A final run also judges every
+//! lab *apart*: the verdicts come from a process that contains no student code.
 
 pub mod hostile;
 

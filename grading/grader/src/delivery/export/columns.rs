@@ -1,4 +1,8 @@
 //! Selects the gradebook column for each lab or part.
+//!
+//! A gradebook exported from Canvas or Moodle has a column for each assignment, titled by the
+//! instructor. A title can be exactly a part's name (`Lab 2`), or merely mention it (`Lab 2:
+//! Raft`). A column that already contains grades is overwritten only if its name is exact.
 
 use anyhow::bail;
 use labs::suggest;
@@ -92,6 +96,7 @@ pub(super) fn choose(
     Ok(assignments)
 }
 
+/// Assigns each graded lab or part the column whose title mentions it, preferring an exact name.
 fn match_titles(
     columns: &[Column],
     graded_parts: &[String],
@@ -142,6 +147,7 @@ fn find_requested<'a>(
     part: &str,
     title: &str,
 ) -> anyhow::Result<&'a Column> {
+    // Try the exact title, then the name without the platform's additions, then any substring.
     let mut matches = Vec::from_iter(columns.iter().filter(|column| column.title == title));
     if matches.is_empty() {
         matches.extend(columns.iter().filter(|column| column.is_named(title)));
@@ -184,7 +190,8 @@ fn mentions(title: &str, name: &str) -> bool {
                 return false;
             }
         }
-        // `Lab 2 b` does not match `lab2`, but `Lab 2 basics` does.
+        // The name must end at a word boundary: `Lab 2b` does not match `lab2`, but `Lab 2 basics`
+        // does.
         !chars.next().is_some_and(char::is_alphanumeric)
     })
 }

@@ -1,4 +1,8 @@
 //! Matches gradebook entries to graded students.
+//!
+//! A gradebook exported from a platform has its own list of people. Before points can be entered,
+//! each graded student (a `Row`) must be found in that list. Entering one student's points for
+//! another is worse than entering none, so an ambiguous student stays unmatched.
 
 use crate::grades::gradebook::{Member, Row};
 use crate::intake::{Identity, Platform};

@@ -1,5 +1,8 @@
 //! The test program that runs in the sandbox and attempts one operation. Its exit code reports
 //! whether the operation succeeded.
+//!
+//! `cargo grade doctor` uses it to check that the sandbox denies what it should, and allows the
+//! rest.
 
 use super::inside::{COMMAND, TRY_COMMAND};
 use nix::sys::signal::kill;
@@ -25,6 +28,7 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         ["read", path] => std::fs::read(path).map(drop),
         ["write", path] => std::fs::write(path, "written"),
         ["connect", port] => TcpStream::connect(format!("127.0.0.1:{port}")).map(drop),
+        // Connect to a Unix socket.
         ["knock", path] => with_relative_path(path.as_ref(), UnixStream::connect).map(drop),
         // Signal 0 sends nothing. It only checks whether sending would be permitted.
         ["signal", process] => kill(Pid::from_raw(parse_number(process)), None).map_err(Into::into),
@@ -46,6 +50,8 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         .map(drop),
         ["serve", path] => serve(path),
         ["greet"] => std::io::stdout().write_all(b"hello"),
+        // Leave a background process behind, which writes `path` after a delay (`late`) unless the
+        // sandbox kills it first.
         ["leave", milliseconds, path] => spawn_self(&["late", milliseconds, path]),
         ["leave-and-wait", start_marker, milliseconds, late] => {
             spawn_self(&["late", milliseconds, late])

@@ -3,6 +3,9 @@
 //! The order matters: resource limits come first; then Landlock, which has to open the permitted
 //! folders; then seccomp, which forbids further changes to the isolation; and finally the user
 //! switch, in the call that executes the program.
+//!
+//! It is started by the *watcher*, which stays outside the sandbox and passes it a `Plan`: the
+//! level of isolation, the permitted folders and the limits.
 
 use super::super::plan::Plan;
 use super::super::{Level, Purpose};
@@ -40,8 +43,8 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
     std::env::set_current_dir(&plan.directory)
         .with_context(|| format!("cannot enter {}", plan.directory.display()))?;
 
-    // Check the program now. Once the marker is printed, a failure to start it would be reported
-    // as its own.
+    // Check the program now. Once `STARTED_MARKER` is printed, the watcher would take a failure to
+    // start the program for a failure of the program itself.
     let file = std::fs::metadata(&program[0])
         .with_context(|| format!("cannot find {}", program[0].display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {

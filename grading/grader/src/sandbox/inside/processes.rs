@@ -1,5 +1,8 @@
 //! Reads information about running processes and their resource usage from `/proc` and the file
 //! system.
+//!
+//! The sandbox's *watcher* uses this to enforce limits on a program's processes as a whole, which
+//! the kernel's per-process limits cannot. A *task* is a process or a thread.
 
 use nix::sys::resource::{Resource, getrlimit};
 use nix::unistd::{Pid, getpgid};
@@ -82,7 +85,7 @@ pub(super) fn other_tasks() -> u64 {
     let user = current_uid();
     let processes = list_processes().into_iter().filter(|process| Some(process.user) == user);
     let existing: u64 = processes.map(|process| process.threads).sum();
-    // Even a fork bomb leaves the user half of what is free.
+    // Allow at most half of the user's free tasks, so that even a fork bomb leaves the other half.
     let user_limit = getrlimit(Resource::RLIMIT_NPROC).map_or(u64::MAX, |(soft, _)| soft);
     existing + MAX_NEW_TASKS.min(user_limit.saturating_sub(existing) / 2)
 }

@@ -4,6 +4,10 @@
 //! Seccomp keeps all processes that the program starts in one process group. The group leader is
 //! our guard process, which does nothing but wait for the watcher to exit. This ensures that the
 //! group is killed even if the watcher itself is killed.
+//!
+//! The plan's *level* says how the program is isolated: `Full` uses bubblewrap's namespaces,
+//! `Contained` relies on Landlock, `Chroot` gives it another root directory, and `None` only limits
+//! its resources. A *task* is a process or a thread.
 
 use super::super::plan::Plan;
 use super::super::{Level, LimitKind, Outcome, Purpose};
@@ -108,6 +112,8 @@ pub(super) fn guard(temporary_root: Option<OsString>) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
+/// Starts the `apply` process in the guard's process group. It isolates itself, and then executes
+/// the program.
 fn start(plan: &Plan, program: &[OsString], group: Pid) -> anyhow::Result<Child> {
     let mut command = match plan.level {
         Level::Full => {
