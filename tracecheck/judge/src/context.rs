@@ -2,6 +2,13 @@
 //!
 //! The judge adds each record to the context before any rule sees it. The context itself performs
 //! no checks.
+//!
+//! Terms that the rules share:
+//! - An *incarnation* is a node's life from one start to the next crash.
+//! - A *step* is a server's reaction to one input, such as a message or a timeout.
+//! - A *scripted* server is played by the test. It may record little, and is not *judged*.
+//! - A *gap* is a record that is missing from the trace. A lost *tail* is the end of an
+//!   incarnation's records, which its process had not written when it was killed.
 
 mod clients;
 mod clusters;
@@ -94,7 +101,8 @@ pub(crate) struct Context {
     pub(crate) all_servers: Vec<Server>,
     /// The servers simulated by the test.
     scripted: ServerSet,
-    /// The servers of a project that run Raft. They count as scripted while it is not running.
+    /// The servers of a project, whose own code starts Raft some time after the server has started.
+    /// They count as scripted while Raft is not running.
     embedded: ServerSet,
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,

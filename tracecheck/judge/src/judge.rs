@@ -1,5 +1,9 @@
 //! Judges one run: passes each record to the rules that need it, and turns their reports into
 //! verdicts.
+//!
+//! The judge runs on every record of every simulation, so it looks up the interested rules by the
+//! record's kind of event (its `Action`). Most records are *ordinary*: they are in sequence,
+//! carry no vector clock, and are not the first after a node's start. Some rules skip those.
 
 use crate::context::Context;
 use crate::coverage::Coverage;
@@ -30,6 +34,7 @@ pub struct Judge {
     cx: Context,
     /// The enabled rules, in catalogue order.
     active: Vec<ActiveRule>,
+    /// The rules that need each kind of event, indexed by [`Action`].
     rules_by_action: Vec<Readers>,
     not_checked: Vec<NotChecked>,
 }

@@ -1,4 +1,8 @@
 //! Judges a trace from a file, in which causes may come after their effects.
+//!
+//! A `Sequencer` holds each record back until its cause has been read, and then passes it to the
+//! `Judge`. A *recorder* is the code that wrote the trace. One other than the kit's may omit some
+//! kinds of events; its *coverage* is the kinds that it does record.
 
 use crate::coverage::Coverage;
 use crate::judge::Judge;

@@ -2,6 +2,10 @@
 //!
 //! A rule sees the records one at a time, keeps whatever state it needs, and reports to its
 //! [`Tally`]. Rules do not depend on each other or on timestamps.
+//!
+//! An *obligation* is one occasion on which a rule applies, such as one vote or one commit. A rule
+//! reports each as met, as violated (a `Failure`), or as unknown if the trace does not show
+//! enough. A failure's *witnesses* are the records that prove it.
 
 use crate::context::Context;
 use crate::coverage::is_needed;

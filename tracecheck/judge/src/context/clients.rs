@@ -1,4 +1,7 @@
 //! The operations invoked on clients, and the log entries that contain them.
+//!
+//! Rules use this to connect what a server records about an operation with what the client asked
+//! for, and with the commit of its log entry.
 
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -28,13 +31,14 @@ pub(crate) struct Clients {
     last_operations: SortedMap<u32, LastOperation>,
     /// The index and digest of the entries executed for each operation.
     entries: FxHashMap<Op, Vec<(Index, u64)>>,
-    /// The keys that a real store has changed for programs without a session.
+    /// The keys that a real server has changed for requests without a traced operation. Their
+    /// values cannot be predicted from the trace.
     opaque_keys: FxHashSet<String>,
 }
 
 impl Clients {
-    /// The store's own events count only if the run `is_real`, because simulated code can log
-    /// anything.
+    /// Notes invocations, returns and executions. The store reports its executions as `Logged`
+    /// events. Those count only if the run `is_real`, because simulated code can log anything.
     #[inline]
     pub(super) fn observe(&mut self, record: &Record, is_real: bool) {
         match &record.event {

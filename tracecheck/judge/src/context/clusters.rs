@@ -3,6 +3,9 @@
 //! Decision: the context holds one cluster's logs, votes and commits at a time, so Raft's rules
 //! judge each group without knowing about the others. Rejected: a judge for each group, which would
 //! not see the causal chains that lead through clients and other groups.
+//!
+//! In a sharded run, each *group* of servers is a separate Raft cluster. Before a record is judged,
+//! `Context::select` swaps its group's state into the context's fields.
 
 use super::commits::Commits;
 use super::links::Links;
@@ -44,7 +47,8 @@ impl Context {
     #[inline]
     pub(crate) fn select(&mut self, group: Option<GroupId>) {
         if group != self.group {
-            // While a group is selected, its slot holds the cluster of the servers without a group.
+            // Swap the selected group back into its slot, which restores the servers without a
+            // group. Then swap the new group in; its slot holds those servers in the meantime.
             self.swap_with(self.group);
             self.swap_with(group);
             self.group = group;

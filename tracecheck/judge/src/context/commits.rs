@@ -1,4 +1,8 @@
 //! The run's commits, as recorded by the leaders (CoordCommit).
+//!
+//! Rules ask whether an entry was committed, and whether a server could have known it. An index can
+//! be committed more than once, because a new leader may commit it again. A commit is dropped as a
+//! duplicate if a commit of the same entry, in the same or an earlier term, happened before it.
 
 use crate::order::Order;
 use rustc_hash::FxHashMap;

@@ -1,5 +1,9 @@
 //! The configuration that each server uses: the latest one in its own log, whether committed or not
 //! (§6).
+//!
+//! A *configuration* is the set of voters and learners. Rules often ask which one applied at an
+//! earlier record, so each server's history is kept as a list of `Period`s. A *position* counts a
+//! server's own records, and a *step* is its reaction to one input.
 
 use super::{EntryLookup, Log, PerServer};
 use crate::order::partition_point_near_end;

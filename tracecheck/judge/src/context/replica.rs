@@ -5,6 +5,9 @@
 //! the trace assumes durable disks, every write is durable immediately.
 //!
 //! Memory grows with the log, the pending writes and the uncommitted entries.
+//!
+//! An *incarnation* is a server's life between two restarts. A *pending* write has been handed to
+//! storage, but no sync has covered it yet. A *step* is the server's reaction to one input.
 
 use super::log::{Log, Slot, last_of_each_term};
 use raftlab_types::sorted::SortedMap;
@@ -162,6 +165,8 @@ pub(crate) struct Replica {
     is_disk_known: bool,
     has_real_disk: bool,
     pending: VecDeque<Pending>,
+    /// For each term, the highest index that the server had stored after each write, in ascending
+    /// order. The commit rules use this to tell who had an entry at a given moment.
     copies: SortedMap<Term, VecDeque<EntryCopy>>,
     /// The AppendConfirms whose messages have not been sent, oldest first.
     unsent_confirms: VecDeque<Acknowledgement>,

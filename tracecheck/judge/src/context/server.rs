@@ -1,4 +1,9 @@
 //! One server as of its last record, and its current step.
+//!
+//! A *step* is a server's reaction to one input, such as a message or a timeout, and may produce
+//! several records. A trace does not mark where steps begin, so this module infers it. Rules use
+//! the step to learn what caused a record, and what the server's state was before. An *incarnation*
+//! is a server's life between two restarts.
 
 use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Server, Stamp, State, Term};
 
@@ -59,6 +64,7 @@ pub(crate) struct ServerView {
     pub(crate) last_arrival: Option<Stamp>,
     /// The last index that was delivered to the service, as an entry or in a snapshot.
     pub(crate) applied: Index,
+    /// Whether a sync has completed since `state` was recorded.
     synced: bool,
 }
 
@@ -114,8 +120,9 @@ impl ServerView {
         begins_step
     }
 
-    /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing
-    /// that, with a state change.
+    /// Stores the record's state, and starts a new step if the record begins one. Returns whether
+    /// it does. A step begins with a message, a timeout, a start or a snapshot from the service,
+    /// or, failing that, with a state change.
     #[inline]
     fn begin_step(&mut self, record: &Record) -> bool {
         let trigger = match record.event {

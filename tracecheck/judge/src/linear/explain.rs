@@ -1,5 +1,10 @@
 //! Explains why a history is not linearizable: a few operations, the closest valid order, and one
 //! sentence.
+//!
+//! The `Shrinker` first reduces the key's operations to a small *conflicting set* (`core`), whose
+//! *needed* operations have no valid order even if the outcomes of the other writes are
+//! *forgotten*. In a long history it also drops everything before a *cutoff*. The *closest order*
+//! is a valid order of that set without, ideally, one operation, which is then the one to blame.
 
 use super::history::{History, Operation};
 use super::possible_values;

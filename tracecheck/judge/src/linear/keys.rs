@@ -1,4 +1,7 @@
 //! The operations of a history, grouped by key.
+//!
+//! Linearizability is checked for each key separately. The *zone algorithm* is the fast check,
+//! which handles only gets and puts of unique values, so each operation is classified for it here.
 
 use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
 
@@ -20,6 +23,7 @@ pub(super) enum Action {
     Put,
     /// The operation had no effect and no meaningful result.
     Nothing,
+    /// Anything else, such as an append or a cas. The key then needs the general search.
     Other,
 }
 

@@ -2,6 +2,10 @@
 //!
 //! Irrelevant operations are removed: gets without a result, failed operations, and writes with an
 //! unknown outcome whose value cannot have been observed.
+//!
+//! Each remaining operation becomes a `Step`: its values are replaced by *symbols*, which are
+//! equal for values that no operation can tell apart, and its times by their ranks. A `returned`
+//! time of `u64::MAX` means that the operation never returned.
 
 use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};

@@ -1,5 +1,9 @@
 //! Determines which values an operation could have observed, by trying every valid order of a few
 //! operations.
+//!
+//! The explanation of a violation uses this to tell students what a wrong read (the *target*)
+//! should have returned. An order is valid if it respects real time and the results of all other
+//! operations.
 
 use super::history::Operation;
 use rustc_hash::FxHashMap;

@@ -1,4 +1,7 @@
 //! An operation's effect on its key, and its timing.
+//!
+//! The linearizability search looks for an order of one key's operations that explains their
+//! results. It works on `Step`s, in which values and times are reduced to small numbers.
 
 /// A numeric ID for a value of the key. Strings share an ID if no operation on the key can tell
 /// them apart.

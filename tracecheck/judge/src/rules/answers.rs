@@ -1,4 +1,9 @@
 //! When a server may respond to a client, or confirm a read (K4).
+//!
+//! A successful response to a write needs a commit of its operation that *happened before* the
+//! response, so that the server could have known about it. A get may instead be justified by a
+//! confirmation of leadership, which `Reads` checks, or by relaying another server's response.
+//! *Coordinator* is the service's word for Raft's leader.
 
 use super::reads::{Reads, Unmet, UnsafeRead};
 use crate::context::Context;
@@ -201,6 +206,8 @@ impl Rule for SafeResponses {
                 return;
             }
             Event::Restored { .. } => {
+                // A server that restores a disk in its first incarnation had a log before the
+                // trace.
                 self.has_preexisting_logs |= at.inc == 1;
                 return;
             }
@@ -215,6 +222,7 @@ impl Rule for SafeResponses {
 
         let response = Response { server, at, op, outcome };
         if !cx.is_judged(server) {
+            // Trust a scripted server's response, which another server may go on to relay.
             self.get_responses.entry(op).or_default().push((at, outcome.clone()));
         } else if !is_get {
             self.judge_put(cx, &response, tally);

@@ -1,4 +1,7 @@
 //! When a server may report a membership change as done (M5).
+//!
+//! The report must match a configuration that the server used after the request arrived, that is
+//! still in its log, and that its commit index covers.
 
 use super::members::format_servers;
 use crate::context::Context;
@@ -36,7 +39,8 @@ impl Rule for CommittedChanges {
             return tally.unknown(|| format!("the request that {} answers is missing", record.at));
         };
 
-        // The next change may already have replaced the requested configuration.
+        // Look for the requested configuration among all that the server has used since the request
+        // arrived, because the next change may already have replaced it.
         let requested = Configuration::from_sets(&voters, &[], &learners);
         let used = cx.members.used_between(server, arrival.saturating_add(1), u64::MAX);
         let matching = used

@@ -1,4 +1,9 @@
 //! A server sends nothing that depends on unsynced data (D1).
+//!
+//! A message that promises a term, a vote or entries must not leave before they are on disk, or a
+//! crash could break the promise. For each Send, the rule compares the message with what the
+//! server's disk held at its start or its last sync. It applies only to runs in which a crash can
+//! lose unsynced writes.
 
 use crate::context::{Context, DiskState, Replica, Write};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};

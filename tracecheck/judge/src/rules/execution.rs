@@ -1,4 +1,9 @@
 //! Compares what services execute with a replay of the log (K5).
+//!
+//! A *service* is the key/value state machine on top of Raft. Raft *applies* a committed entry by
+//! handing it to the service, which then *executes* it. The judge executes the same entries on its
+//! own state machine, the `Replay`, and compares each result, each get and each snapshot with it.
+//! A client's *session* is its last operation and result, which a service stores to detect retries.
 
 use super::replay::{Entry, ExpectedOutcome, Reexecution, Replay};
 use crate::context::{Context, PerServer};
@@ -47,6 +52,7 @@ fn format_call(call: &KvCall) -> String {
     ellipsize(&call.to_string(), 60)
 }
 
+/// The state of rule K5.
 #[derive(Default)]
 struct Executions {
     servers: PerServer<Progress>,
@@ -58,6 +64,7 @@ struct Executions {
 /// The progress of the service in one incarnation.
 #[derive(Default)]
 struct Progress {
+    /// The number of the incarnation, which increases with each restart.
     inc: u32,
     /// Entries that Raft has applied but the service has not yet executed.
     pending: VecDeque<Applied>,
@@ -540,6 +547,7 @@ fn report_unknown_history(index: Index, tally: &mut Tally) {
     tally.unknown(|| format!("the trace does not show what was executed up to entry {index}"));
 }
 
+/// Counts a passed check, or reports the failure unless missing records could explain it.
 fn report(cx: &Context, server: Server, failure: Option<Failure>, tally: &mut Tally) {
     match failure {
         None => tally.met(),

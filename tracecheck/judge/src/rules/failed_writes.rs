@@ -2,6 +2,10 @@
 //!
 //! A client or server that does not know an operation's outcome must report it as unknown. If
 //! several nodes reported a failure, the message blames one that could not have known the outcome.
+//!
+//! "Failed" promises that a write had no effect. For each write, this module collects the requests,
+//! responses and executions until its client returns. A *refusal* is a response that says "failed",
+//! and a *coordinator* is a server that is Raft's leader.
 
 use crate::context::{Context, is_client, op_of};
 use crate::rule::Failure;

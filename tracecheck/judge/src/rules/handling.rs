@@ -1,4 +1,9 @@
 //! Compares what a server records about requests with the messages on the network (K3).
+//!
+//! A request shows up twice in a trace. The network records its messages (KvSend, KvRecv), and the
+//! server's own code records what it does with them: Recvd, Fwd, FwdRecvd and Result, each with the
+//! prefix Put or Get. The rule counts both for each operation and each *incarnation* (a server's
+//! life between two restarts), and reports where they disagree.
 
 use crate::context::{Context, PerServer, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -103,6 +108,7 @@ impl OperationState {
 struct Step<'a> {
     server: Server,
     op: Op,
+    /// The name of the record's event.
     action: &'static str,
     /// The prefix of the names of the operation's events: `Put` or `Get`, or `Put/Get` if the
     /// trace does not show which it is.

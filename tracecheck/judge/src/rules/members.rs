@@ -1,6 +1,11 @@
 //! Membership changes use a joint configuration or change one server at a time (M1), never overlap
 //! (M2), and take effect as soon as they are in the log (M3). A learner is promoted only after it
 //! has caught up (M4).
+//!
+//! A *configuration* lists the voters, and the *learners*, which receive entries but do not vote. A
+//! *joint* configuration also lists the old (*outgoing*) voters, and needs a majority of both sets.
+//! A *step* is a server's reaction to one input. A *scripted* server is played by the test; all
+//! others are *judged*.
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet};
@@ -164,8 +169,9 @@ fn describe_in_full(configuration: &Configuration) -> String {
     }
 }
 
-/// Checks a step that both changes the configuration and commits the leader's first entry. Its
-/// state shows only the commit, which must not have depended on the change.
+/// Checks a step in which a leader both changes the configuration and commits the first entry of
+/// its term. All records of the step have the same state, so they do not show which came first. The
+/// change is legal only if the commit did not depend on it.
 fn check_first_commit(cx: &Context, record: &Record) -> Option<Failure> {
     let leader = cx.judged(record)?;
     let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return None };
@@ -201,7 +207,7 @@ impl Rule for OneChangeAtATime {
 
         let committed = state.commit_index;
         let term = state.term;
-        let own_term = cx.log(server).and_then(|log| log.term_at(committed));
+        let committed_term = cx.log(server).and_then(|log| log.term_at(committed));
         let failure = if before > committed {
             Failure::new(
                 format!(
@@ -210,7 +216,7 @@ impl Rule for OneChangeAtATime {
                 ),
                 format!("{server} should have waited until entry {before} was committed."),
             )
-        } else if own_term.is_some_and(|own_term| own_term < term) {
+        } else if committed_term.is_some_and(|committed_term| committed_term < term) {
             early_change(server, term)
         } else {
             return tally.met();

@@ -1,4 +1,9 @@
 //! The contents of a disk after a restart (L9).
+//!
+//! When a server restarts, its ServerStart record shows its state, and a Restored record shows what
+//! it read from disk. The rule checks that the disk is one that the earlier writes could have left,
+//! and that the state matches it. An `Image` is the contents of a disk: term, vote, snapshot and
+//! log. The `OldDisk` is the image as of the last sync, with the writes issued after it.
 
 use crate::context::{Context, Image, OldDisk, PerServer};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -129,7 +134,7 @@ fn difference(before: &Image, actual: &Image) -> Option<Difference> {
 /// Checks that a disk could have these contents after a restart: everything up to its last sync,
 /// possibly followed by a prefix of the later writes. If not, returns how the contents differ from
 /// the last sync.
-fn compare(old: &OldDisk, restored: &Image) -> Result<(), Difference> {
+fn check_possible_disk(old: &OldDisk, restored: &Image) -> Result<(), Difference> {
     let Some(description) = difference(&old.image, restored) else { return Ok(()) };
     let mut image = old.image.clone();
     for pending in &old.pending {
@@ -219,7 +224,7 @@ impl Restarts {
                 )
             });
         }
-        let Err(difference) = compare(old, restored) else {
+        let Err(difference) = check_possible_disk(old, restored) else {
             return judge_start_state(server, start, restored, at, tally);
         };
 

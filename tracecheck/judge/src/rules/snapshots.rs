@@ -1,4 +1,9 @@
 //! Snapshots cover committed entries only (L10) and are stored and sent unchanged (L12).
+//!
+//! A snapshot appears in three events: SnapshotTaken when the service creates it, SnapshotWrite
+//! when Raft stores it, and SnapshotInstalled when Raft passes it to the service. The trace has
+//! only a *digest* (a hash) of its data. A *scripted* server is played by the test, and need not
+//! record what it does.
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};

@@ -1,5 +1,10 @@
 //! Breadth-first search: visits all configurations at one return before moving on to the next,
 //! skipping dominated configurations.
+//!
+//! A *configuration* is a state of the search for a valid order: the next operation to return (its
+//! *level*), the pending operations that have already taken effect, and the key's value. One
+//! configuration *dominates* another if every continuation of the other is also possible from it.
+//! `W` is the number of 64-bit words in the set of pending operations.
 
 use super::Outcome;
 use super::configuration::{Configuration, VisitedSet};
@@ -26,6 +31,7 @@ impl<const W: usize> Level<W> {
 /// Searches for at most `steps` steps. Only the verdict is returned, because the search keeps no
 /// paths.
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
+    // `drop` ignores the steps that take effect, because this search keeps no paths.
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(None),
         Arrival::AtReturn(first) => first,

@@ -1,4 +1,9 @@
 //! Search configurations and the visited set.
+//!
+//! The search for a valid order walks through one key's operations by return time. Its state, a
+//! `Configuration`, must say which *pending* operations (invoked, but not yet returned) have
+//! already taken effect. Each has a *slot*, which is its bit in a `Mask`. The `VisitedSet`
+//! prunes states that cannot lead anywhere new.
 
 use crate::linear::step::Symbol;
 use rustc_hash::FxHashMap;

@@ -1,4 +1,9 @@
 //! Depth-first search: tries the returning operation first, and backtracks from dead ends.
+//!
+//! A *configuration* is a state of the search for a valid order: the next operation to return (its
+//! *level*), the pending operations that have already taken effect, and the key's value. A *step*
+//! is an operation, identified by its index; the parameter `steps` is the remaining budget. `W` is
+//! the number of 64-bit words in the set of pending operations.
 
 use super::Outcome;
 use super::configuration::{Configuration, VisitedSet};
@@ -19,6 +24,7 @@ const ROOT: u32 = u32::MAX;
 
 /// Searches for at most `steps` steps. Returns the order, or else the attempt that got furthest.
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
+    // `drop` ignores the steps that take effect. `replay` recovers them for the final path only.
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
         Arrival::AtReturn(first) => first,

@@ -1,5 +1,10 @@
 //! One key's operations in real time: when each returns, and which others are pending at that
 //! point.
+//!
+//! The search for a valid order advances from one return to the next; each return is a *level*. An
+//! operation (a *step*) is *pending* at a level if it has been invoked but has not returned before
+//! it. An *open* step has an unknown outcome, and never returns. These lists are computed once
+//! here, because the search needs them at every move.
 
 use super::upcoming::Upcoming;
 use crate::linear::model::Problem;

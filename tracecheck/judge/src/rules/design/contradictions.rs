@@ -1,4 +1,8 @@
 //! Events that describe the same message, vote or entry agree with each other (DS9).
+//!
+//! A trace describes many things twice, such as a message in its Send and its Recv, and the other
+//! rules read only one of the descriptions. This rule remembers the first and compares the second
+//! with it. A violation therefore often points to the *recorder*, the code that writes the trace.
 
 use crate::context::{Context, EntryLookup, PerServer, Slot};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -83,6 +87,8 @@ impl Writes {
         let (written_term, written_vote) = written.vote;
         let is_new_vote = term == written_term && voted_for.is_some() && voted_for != written_vote;
 
+        // Find what the sync claims without a write. A kind of write that the server has never
+        // recorded is not checked.
         let claim = if self.has_vote && term > written_term {
             format!("term {term}")
         } else if self.has_vote && is_new_vote {
@@ -249,6 +255,7 @@ impl Rule for Consistent {
                 }
                 check_indexes(record, prev_index.saturating_add(1), entries)
             }
+            // A write at index 0 without entries stores only the term and the vote.
             Event::LogWrite { from: 0, ref entries, .. } if entries.is_empty() => {
                 self.writes.get_mut(server).has_vote = true;
                 return;

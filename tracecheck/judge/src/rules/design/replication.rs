@@ -1,4 +1,8 @@
 //! Each answer belongs to an AppendEntry (DS4), and a commit needs the answers of a quorum (DS6).
+//!
+//! A leader records AppendEntry when it sends entries. A follower's *answer* is its AppendConfirm
+//! or AppendReject record, and a *delivery* is one arrival of the request, which the network may
+//! duplicate. A *scripted* server is played by the test, and need not record these events.
 
 use crate::context::{Commit, Context, PerServer};
 use crate::quorum::{ServerSet, Shortfall};
@@ -71,6 +75,7 @@ the end of the request; falling through to the success path after a rejection.",
     make: || Box::new(AnswersRequests::default()),
 };
 
+/// The state of rule DS4.
 #[derive(Default)]
 struct AnswersRequests {
     followers: PerServer<Follower>,
@@ -174,6 +179,7 @@ impl Follower {
 impl Rule for AnswersRequests {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
+        // Note requests and deliveries. Only answers are judged; a rejection confirms no entry.
         let (leader, term, confirmed) = match record.event {
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let requests = self.followers.get_mut(to).requests.get_or_default((term, server));
@@ -232,6 +238,7 @@ term; committing an entry of an earlier term by counting its replicas (Figure 8)
     make: || Box::new(CommitsConfirmed::default()),
 };
 
+/// The state of rule DS6.
 #[derive(Default)]
 struct CommitsConfirmed {
     terms: SortedMap<Term, Replication>,

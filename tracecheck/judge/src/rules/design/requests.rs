@@ -1,5 +1,8 @@
-//! K3 for a trace that does not record the service's messages: only the order of a request's
-//! events is judged.
+//! A weaker form of rule K3, for a trace that does not record the key/value service's messages.
+//!
+//! K3 normally compares what a server records about a request with the messages on the network.
+//! Without those, only the order of the events can be judged: a server must record a request's
+//! arrival before it forwards or answers it, and a forwarded request must arrive after it was sent.
 
 use crate::context::Context;
 use crate::rule::{Failure, Rule, Tally};
@@ -11,16 +14,18 @@ pub(crate) fn order_only() -> Box<dyn Rule> {
     Box::new(RequestOrder::default())
 }
 
-/// The maps are never iterated.
+/// The state of the rule. The maps are never iterated, so their order cannot affect a verdict.
 #[derive(Default)]
 struct RequestOrder {
     /// The incarnation in which a server last received an operation.
     arrivals: FxHashMap<(Server, Op), u32>,
-    /// The first time that one server forwarded an operation to another.
+    /// The record in which one server first forwarded an operation to another, by sender, receiver
+    /// and operation.
     forwards: FxHashMap<(Server, Server, Op), Stamp>,
 }
 
 impl RequestOrder {
+    /// Checks that the server has recorded the arrival of `op` since its last restart.
     fn check_received(&self, server: Server, op: Op, record: &Record) -> Option<Failure> {
         if self.arrivals.get(&(server, op)) == Some(&record.at.inc) {
             return None;
@@ -35,6 +40,7 @@ impl RequestOrder {
         ))
     }
 
+    /// Checks that `from` recorded forwarding `op` before `to` recorded its arrival.
     fn check_forwarded(
         &self,
         cx: &Context,

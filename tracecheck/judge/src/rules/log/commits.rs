@@ -1,4 +1,8 @@
 //! When entries are committed: by a leader (L3), and on a follower (L4).
+//!
+//! Both rules judge by what a server *could have known*: a copy of an entry, or a leader's commit,
+//! counts only if its record happened before the one being judged. A leader records CoordCommit,
+//! and a follower ServerCommit. A *scripted* server is played by the test, and records no commits.
 
 use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::Shortfall;
@@ -39,7 +43,8 @@ struct Copies {
     unknown_voter: Option<Server>,
 }
 
-/// Finds the copies of an entry that `server` committed at `at`, among the voters that fell short.
+/// Finds the copies of the entry that `server` committed in the record `at`. Only the voters of the
+/// set that lacks a majority, as `shortfall` describes it, are considered.
 fn find_copies(
     cx: &Context,
     at: Stamp,
@@ -263,7 +268,8 @@ impl FollowerCommit {
         if is_verified || state.is_none_or(|state| state.last_term == term) {
             return tally.met();
         }
-        // A snapshot also shows how far the logs match.
+        // Accept a commit in a step that handles no AppendEntries. It may come from a snapshot,
+        // which also shows how far the logs match.
         let Some((leader, _)) = cx.current_request(server) else { return tally.met() };
 
         let failure = Failure::new(

@@ -1,4 +1,8 @@
 //! Leader Completeness: a leader has all committed entries (L6).
+//!
+//! A trace can show the commit and the election in either order. At an election, the rule compares
+//! the winner's log with the commits so far. At a commit, it checks the servers that have already
+//! won a later term, as far as their logs are unchanged since then.
 
 use crate::context::{Commit, Context, EntryLookup, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};

@@ -1,5 +1,10 @@
 //! A shard's data survives its moves (G2). The judge executes every write on a copy of its own, and
 //! compares.
+//!
+//! The keys are divided into *shards*, and each *group* of servers is a Raft cluster that serves
+//! some of them. A `Transition` is what one log entry or snapshot did to one shard of a group.
+//! The trace shows only a *digest* (a hash) of the shard's keys, which is compared with that of the
+//! judge's `Model`. A shard's *sessions* record each client's last write, to detect retries.
 
 use super::super::replay::perform;
 use super::{describe_cause, describe_operation, expected_if_outdated, report};

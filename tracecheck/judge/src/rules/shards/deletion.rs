@@ -1,4 +1,9 @@
 //! A shard that was given away is deleted, and stays deleted (G3).
+//!
+//! The keys are divided into *shards*, and each *group* of servers is a Raft cluster that serves
+//! some of them. A *configuration* assigns each shard to a group. The stored *layout* has the
+//! current configuration and, during a change, the next one. A *frozen* shard is one that a group
+//! holds but does not serve.
 
 use super::{describe_cause, expected_if_stray, layout, report};
 use crate::context::Context;
@@ -127,6 +132,7 @@ impl Rule for Deletions {
                 let command = SentCommand { at: record.at, step: what.clone() };
                 self.unanswered.insert((*shard, group), command);
             } else if what != "no result" {
+                // The group has replied. "no result" would leave the command unanswered.
                 self.unanswered.remove(&(*shard, group));
             }
             return;

@@ -1,4 +1,10 @@
 //! Configurations change one at a time (G4).
+//!
+//! The keys are divided into *shards*, and each *group* of servers is a Raft cluster that serves
+//! some of them. A *configuration* assigns each shard to a group. The stored *layout* has the
+//! current configuration and, during a change, the next one. A *controller* stores the next
+//! configuration, moves the shards, and then makes that configuration the current one. The rule
+//! compares each stored layout with its predecessor.
 
 use super::report;
 use crate::context::Context;

@@ -1,4 +1,9 @@
 //! The servers of a group, and their snapshots, agree on its shards (G5).
+//!
+//! The keys are divided into *shards*, and each *group* of servers is a Raft cluster that serves
+//! some of them. The first server to execute a log entry defines the group's state after it. This
+//! rule compares every other server, and every snapshot, with that state. A `Holding` is what a
+//! server has of one shard.
 
 use super::{describe_cause, report};
 use crate::context::Context;

@@ -1,4 +1,10 @@
 //! Which group may serve a shard (G1), and which group must (G6).
+//!
+//! The keys are divided into *shards*, and each *group* of servers is a Raft cluster that serves
+//! some of them. A *configuration* assigns each shard to a group. The stored *layout* has the
+//! current configuration and, during a change, the next one. A `Transition` is what one log entry
+//! or snapshot did to one shard of a group: before and after, the shard is served, *frozen* (held
+//! but not served) or absent.
 
 use super::{
     describe_cause, describe_operation, expected_if_outdated, expected_if_stray, layout, report,
