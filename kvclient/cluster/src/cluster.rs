@@ -67,8 +67,9 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
-    /// Returns the error for a write that this server has refused because the store is full. A new
-    /// variant would break callers that match on all of them.
+    /// Returns the error for a write that this server has refused because the store is full. It is
+    /// a `NoAnswer` with a fixed text, which `is_store_full` recognizes, because a new variant
+    /// would break callers that match on all of them.
     pub(crate) fn store_full(address: &str) -> ClusterError {
         ClusterError::NoAnswer(vec![(address.to_owned(), NodeError::NoSpace.to_string())])
     }

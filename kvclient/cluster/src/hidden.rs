@@ -1,5 +1,8 @@
-//! Finds the pairs that [`list`](crate::NodeClient::list) omits: non-text keys or values, and empty
-//! values. Older servers have no call that lists every pair.
+//! Finds the *hidden* pairs, which [`list`](crate::NodeClient::list) omits: those whose key or
+//! value is not text, or whose value is empty. Older servers have no call that lists every pair.
+//!
+//! This module sends no requests. Its caller executes each read that `next_read` returns, and
+//! passes the result to `advance`.
 
 use kv_store::{Keys, Pair, Read, ReadResult};
 

@@ -1,5 +1,9 @@
 //! Sends a request to each server in turn without waiting for unresponsive ones.
 //!
+//! A server's *turn* comes when the server before it has responded, failed, or missed a status
+//! probe. All attempts are started together, and each waits for its turn before it sends the
+//! request.
+//!
 //! Invariants
 //! - The next server is tried only when the previous one has failed, has no leader, or does not
 //!   even answer a status probe. A slow request, such as a snapshot, therefore goes to only one
@@ -27,7 +31,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 /// connections.
 const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 
-/// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.
+/// The servers to try, and what is known about them. Unresponsive servers are tried last.
 pub(crate) struct Rotation {
     /// The address of each server, and its client.
     pub(crate) nodes: Vec<(String, NodeClient)>,
@@ -138,7 +142,7 @@ impl Turn {
     }
 }
 
-/// Returns whether it is worth waiting longer for this server's response.
+/// Waits a moment, and then probes the server. Returns whether it responds and knows a leader.
 async fn is_worth_waiting_for(node: &NodeClient) -> bool {
     sleep(STATUS_TIMEOUT).await;
     let response = timeout(STATUS_TIMEOUT, node.status(context())).await;

@@ -91,6 +91,7 @@ impl Cluster {
         call: &KvCall,
         timeouts: Patience,
     ) -> Result<Result<KvOutcome, KvError>, ClusterError> {
+        // Check the size before connecting. The operation's real ID is not known yet.
         let request = Request { op: Op { client_id: 0, op_id: 0 }, call: call.clone() };
         if let Err(error) = request.check_size() {
             return Ok(Err(error.into()));
@@ -122,6 +123,8 @@ impl Cluster {
             return Err(ClusterError::store_full(address));
         }
 
+        // Return the outcome if there is one. Otherwise, note whether this attempt may have applied
+        // the write.
         let may_be_applied = match response {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {

@@ -50,6 +50,8 @@ impl From<KvError> for Failure {
     fn from(error: KvError) -> Failure {
         match error {
             KvError::TooLarge(_) => Failure::Usage(error.to_string()),
+            // The key/value protocol has no error for a denial, and reports it as a failed
+            // operation.
             KvError::Nonsense { got: outcome, .. }
                 if outcome == (KvOutcome::Failed {}).to_string() =>
             {

@@ -58,6 +58,8 @@ impl ClusterHealth {
         if running.len() < majority {
             return false;
         }
+
+        // Find two servers in conflict. Without any, all running servers form a quorum.
         let Some((first, second)) = self
             .conflicts
             .iter()
@@ -65,6 +67,8 @@ impl ClusterHealth {
         else {
             return true;
         };
+
+        // A quorum cannot contain both, so try without each of them.
         [first, second].into_iter().any(|excluded| {
             let rest = running.iter().filter(|server| *server != excluded).copied().collect();
             self.has_quorum(rest, majority)

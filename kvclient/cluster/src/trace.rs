@@ -1,4 +1,5 @@
-//! An operation that writes a trace, which `tracecheck` judges together with those of the servers.
+//! Executes one operation and records it in a trace file, which `tracecheck` judges together with
+//! the traces of the servers.
 //!
 //! The client asks for a [`Reservation`] as for a [single write](Cluster::write_once), and appends
 //! [`REQUEST`] to its hello. The server then reserves an ID that no other client has had, and
@@ -21,7 +22,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The end of the extension of a client that writes a trace.
+/// The bytes that a client appends to its handshake message to say that it writes a trace.
 pub const REQUEST: &[u8] = b"\xfftraced";
 
 /// Delay between retry rounds.
@@ -93,6 +94,7 @@ impl Cluster {
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, _)| **server != status.server);
 
+        // Create the trace file before anything is sent.
         let node = Node::Client(lease.client_id);
         let path = folder.join(format!("{node}-trace.jsonl"));
         let trace_error = |error: io::Error, consequence: &str| {
@@ -118,7 +120,8 @@ impl Cluster {
         Ok(result)
     }
 
-    /// Asks each server in turn, for as many rounds as the timeout allows.
+    /// Obtains a client ID and the trace header. Asks each server in turn, for as many rounds as
+    /// the timeout allows.
     async fn reserve_traced(&self, timeouts: Patience) -> Result<(Reservation, Header), Failure> {
         let deadline = Instant::now() + timeouts.operation;
         loop {
@@ -139,6 +142,8 @@ impl Cluster {
         }
     }
 
+    /// Obtains a client ID and the trace header from one server. Only a handshake is needed for
+    /// that.
     async fn request_reservation(&self, address: &str) -> io::Result<(Reservation, Header)> {
         let options = &self.options;
         let hello = client_hello(Node::Client(0), Purpose::Node, options);

@@ -1,4 +1,12 @@
 //! The change history: compaction, and the events for watchers.
+//!
+//! Compaction only moves the oldest readable revision forward. The memory is freed later, in small
+//! steps, up to the *floor*: the oldest revision that a client or a running scan can still read.
+//! Changes before the floor are *removed*. Changes at the floor can still be watched, so they are
+//! only *swept*: the versions that they replaced are freed.
+//!
+//! A *gap* is a range of revisions that was skipped when the store was restored from a backup. A
+//! *tombstone* is what remains of a deleted key while its deletion can still be watched.
 
 use crate::history::{Change, Changes};
 use crate::record::Version;
@@ -12,8 +20,9 @@ const MAX_EVENT_BYTES: usize = 1 << 20;
 /// How many compacted changes each command removes from memory, even if it writes nothing. Small
 /// steps keep a large compaction from blocking other commands.
 const CLEANUP_BATCH: u64 = 64;
-/// A command takes another step for each this many bytes that it adds. A step frees more than that,
-/// so the store does not grow while it has compacted changes, even if it is never idle.
+/// For each this many bytes that a command adds, it frees one more compacted change. A change takes
+/// more memory than that, so the store does not grow while it has compacted changes, even if it is
+/// never idle.
 const BYTES_PER_CLEANUP_STEP: u64 = 20;
 
 impl Store {

@@ -65,7 +65,8 @@ struct PendingRevision {
 }
 
 impl PendingRevision {
-    /// Takes memory for a result. Returns false if the results are omitted, now or already.
+    /// Subtracts `bytes` from the memory for results. Returns false if they do not fit, after which
+    /// all of the command's results are omitted.
     fn reserve(&mut self, bytes: usize) -> bool {
         self.result_bytes = self.result_bytes.and_then(|left| left.checked_sub(bytes));
         self.result_bytes.is_some()
@@ -196,6 +197,7 @@ impl Store {
         Ok(self.evaluate(&self.plan_and_check(operation)?))
     }
 
+    /// Like `perform`, for a plan that only reads.
     fn evaluate(&self, plan: &PlannedOperation<'_>) -> Answer {
         let done = match plan {
             PlannedOperation::Read(read) => Done::Read(self.read_all(read)),
@@ -240,6 +242,7 @@ impl Store {
         Ok(plan)
     }
 
+    /// Checks that the put's lease exists, and its key too if the put preserves something of it.
     fn check_put(&self, put: &Put) -> Result<(), CommandError> {
         if put.requires_existing_key() && self.keys.live.get(&put.key).is_none() {
             return Err(CommandError::NothingToKeep);
@@ -249,6 +252,7 @@ impl Store {
         if is_lease_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
+    /// Executes a plan that has been checked, so nothing can fail any more.
     fn perform(&mut self, plan: &PlannedOperation<'_>, pending: &mut PendingRevision) -> Answer {
         let done = match plan {
             PlannedOperation::Read(read) => Done::Read(self.read_pending(read, pending)),
@@ -299,6 +303,7 @@ impl Store {
 
     /// Writes a key. Returns the previous pair if it was requested.
     fn put(&mut self, put: &Put, pending: &mut PendingRevision) -> Option<Pair> {
+        // The closure sees the key's current version, so the key is looked up only once.
         let mut previous = None;
         let change = self.add_version(&put.key, |old| {
             if put.previous {

@@ -1,4 +1,7 @@
 //! The key ranges that users may read and write, merged across their roles.
+//!
+//! These merged ranges are a user's *grants*. They are cached, so that checking a key is a binary
+//! search, however many roles and permissions the user has.
 
 use crate::auth::{Access, Auth, User};
 use crate::{Bytes, Keys};

@@ -1,4 +1,7 @@
 //! The list of changes: which key changed at which revision.
+//!
+//! Watchers read this list to find their events, and compaction reads it to find the versions to
+//! free. The values are not here, but with their keys in the index.
 
 use crate::index::tombstone_bytes;
 use crate::{Bytes, Revision, Version};
@@ -23,7 +26,8 @@ pub(crate) struct Change {
     pub(crate) revision: Revision,
     /// The position within the revision.
     pub(crate) order: u32,
-    /// The length of the value plus the overhead; `None` for a deletion.
+    /// The length of the value plus [`CHANGE_OVERHEAD`]; `None` for a deletion. The sum is never
+    /// zero, so the `Option` takes no extra space.
     value_size: Option<NonZeroU32>,
     pub(crate) key: Bytes,
 }
@@ -66,6 +70,7 @@ impl ChangeList {
 
     pub(crate) fn get(&self, position: usize) -> Option<&Change> {
         match (self.removed_count + position) / CHUNK_LEN {
+            // The removed changes are gone from the first chunk, so its positions need no offset.
             0 => self.chunks.front()?.get(position),
             chunk => self.chunks.get(chunk)?.get((self.removed_count + position) % CHUNK_LEN),
         }
@@ -79,6 +84,8 @@ impl ChangeList {
         self.chunks.iter().flatten()
     }
 
+    /// Returns the position of the first change for which `is_before` is false, by a binary search
+    /// over the chunks and then within one.
     fn partition_point(&self, is_before: impl Fn(&Change) -> bool) -> usize {
         let chunk = self.chunks.partition_point(|chunk| chunk.back().is_some_and(&is_before));
         let Some(changes) = self.chunks.get(chunk) else { return self.len };

@@ -1,4 +1,5 @@
-//! All keys with their versions.
+//! The index of the store: all keys in order, each with its versions. A version is the state of a
+//! key after one put or deletion. Old versions stay until they are compacted.
 //!
 //! Decision: deleted keys whose history is still visible are in a separate map. Reason: requests
 //! for the current state never have to skip them.
@@ -78,8 +79,8 @@ impl Index {
         })
     }
 
-    /// Adds the version that `next` derives from the current one. Returns it with the stored key,
-    /// so that other lists can share a long key's memory.
+    /// Adds a version to a key. `next` derives it from the current version, if the key exists.
+    /// Returns the stored key, whose memory other lists can share, and the new version.
     pub(crate) fn push(
         &mut self,
         key: &Bytes,
@@ -129,7 +130,8 @@ impl Index {
         (key, records)
     }
 
-    /// Removes the versions of a key up to `until` that are not visible at or after `floor`.
+    /// Removes the versions of a key that no read at revision `floor` or later can see. Versions
+    /// newer than revision `until` stay for now, which limits the work of one call.
     pub(crate) fn remove_obsolete(&mut self, key: &Bytes, floor: Revision, until: Revision) {
         let (records, deletion) = if let Some((_, records)) = self.live.get_mut(key) {
             (records, None)
@@ -155,7 +157,8 @@ impl Index {
     }
 }
 
-/// Returns the entries for these keys in order; none for `None`, which keeps the iterator's type.
+/// Returns the entries for these keys in order. With `None` there are no entries, which lets a
+/// caller skip a map and still get the same type of iterator.
 fn entries<'a, V>(
     map: &'a KeyMap<V>,
     keys: Option<&Keys>,

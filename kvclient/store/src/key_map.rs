@@ -16,7 +16,8 @@ type Entry<V> = (Bytes, V);
 
 #[derive(Clone, Debug)]
 pub(crate) struct KeyMap<V> {
-    /// Non-empty chunks, each under a lower bound of its keys.
+    /// The sorted vectors, called chunks. None is empty. Each is stored under a lower bound of its
+    /// keys, so a key can only be in the last chunk whose bound is not greater than the key.
     chunks: BTreeMap<Bytes, Vec<Entry<V>>>,
     pub(crate) len: usize,
 }
@@ -91,7 +92,8 @@ impl<V> KeyMap<V> {
     }
 }
 
-/// Moves the entries, because `shrink_to_fit` lets the allocator keep the larger block.
+/// Frees a chunk's spare capacity. The entries move to a new vector, because `shrink_to_fit` lets
+/// the allocator keep the larger block.
 fn shrink<V>(chunk: &mut Vec<Entry<V>>) {
     let mut smaller = Vec::with_capacity(chunk.len());
     smaller.append(chunk);

@@ -1,4 +1,7 @@
 //! Reads and transaction conditions.
+//!
+//! A read visits the keys of its range in order, and passes each to a [`Collector`], which applies
+//! the read's filters, limit and sort order.
 
 use crate::record::VersionRef;
 use crate::{

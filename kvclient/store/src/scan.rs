@@ -1,4 +1,8 @@
 //! Read-only operations that are executed in steps, with commands in between.
+//!
+//! A read of a large range would block the server if it ran at once. A [`Scan`] does a limited
+//! amount of work per step, its *budget*, which is counted in keys. It reads at the revision at
+//! which it started, so commands between the steps do not change its result.
 
 use crate::read::{Collector, satisfies};
 use crate::record::VersionRef;
@@ -9,7 +13,8 @@ use std::sync::{Arc, Weak};
 /// Comparing this many bytes of a value costs about as much as visiting a key.
 const BYTES_PER_KEY: usize = 4 << 10;
 
-/// Keeps the history that was available when it was created in memory, even if it is compacted.
+/// While it exists, the store frees no version that was readable when it was created, even if that
+/// version is compacted.
 #[derive(Debug)]
 pub struct Hold(Arc<Revision>);
 
@@ -36,8 +41,8 @@ impl Store {
         self.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&hold.0))
     }
 
-    /// Visits the keys that exist at `revision`, and removes them from `keys`. Returns false if it
-    /// has used up the budget.
+    /// Calls `visit` for the keys in a range that exist at `revision`, until the budget is used up.
+    /// Shrinks `keys` to the part that remains, and returns whether the end was reached.
     fn visit(
         &self,
         keys: &mut Keys,
@@ -68,7 +73,8 @@ impl Store {
 /// have given at the start, provided that the caller takes a [`Hold`] before the store changes.
 #[derive(Debug)]
 pub struct Scan {
-    /// An empty store with the revisions that were available at the start.
+    /// A store without keys that has the revision, compaction and gaps of the real one at the
+    /// start. It only serves to check whether a read's revision was available then.
     start: Store,
     /// What remains to be done, in reverse order.
     pending: Vec<Task>,

@@ -56,7 +56,7 @@ pub struct Snapshot {
     next_key: Option<Bytes>,
     /// The versions of that key that have already been collected.
     collected: Vec<Version>,
-    /// The number of live keys that the scan has yet to find.
+    /// The number of existing keys that the scan has yet to find. Only an assertion uses it.
     missing_count: i64,
     /// The keys collected for the next part.
     part: Vec<KeyHistory>,
@@ -208,10 +208,12 @@ impl Snapshot {
 #[derive(Debug)]
 pub struct StoreBuilder {
     store: Store,
-    /// The changes that can be watched, grouped by revision. Each group is freed once it has been
-    /// sorted into the history, so the changes are not in memory twice.
+    /// The changes that can be watched. They arrive in key order, but the history needs them in
+    /// revision order. They are grouped by [`CHUNK_LEN`] revisions, and each group is freed once it
+    /// has been sorted into the history, so the changes are not in memory twice.
     changes: BTreeMap<Revision, Vec<Change>>,
-    /// Likewise, the changes after the first [`CHUNK_LEN`] of a revision, grouped by position.
+    /// The changes after the first [`CHUNK_LEN`] of a revision, grouped by revision and by chunk
+    /// within it. Otherwise one large deletion would make a huge group.
     overflow: BTreeMap<(Revision, u32), Vec<Change>>,
 }
 

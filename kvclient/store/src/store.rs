@@ -36,7 +36,8 @@ pub struct Store {
     pub(crate) auth: Auth,
     pub(crate) grants: GrantCache,
     pub(crate) role_holders: RoleHolders,
-    /// For each snapshot in progress, the oldest revision that it needs.
+    /// For each snapshot or scan in progress, the oldest revision that it needs. The reader owns
+    /// the `Arc`, so its entry lapses when it is dropped.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) max_history_bytes: u64,
 }

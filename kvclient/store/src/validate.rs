@@ -1,4 +1,5 @@
-//! Validates operations without access to the store.
+//! Checks everything about an operation that does not depend on the store's content: no key is
+//! empty, a transaction is not too large, and it does not change a key twice.
 
 use crate::{Bytes, CommandError, Delete, Keys, Operation, Txn};
 use std::collections::BTreeSet;

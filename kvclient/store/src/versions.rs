@@ -1,4 +1,8 @@
-//! The versions of a key.
+//! The versions of a key: its state after each put or deletion that has not been freed yet.
+//!
+//! [`Records`] stores them, and [`Versions`] is a view for searching them by revision. The `floor`
+//! is the oldest revision that can still be read. A version is *obsolete* if no read or watch at
+//! the floor or later can see it.
 //!
 //! Decision: a deleted key's last version is stored next to its records, not among them. Reason: one
 //! command can delete every key, and must not double the store's memory by doing so.

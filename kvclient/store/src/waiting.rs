@@ -1,4 +1,8 @@
-//! Tracks waiters for key changes.
+//! Finds the watchers to wake when a key changes. Each *waiter* waits for a key or a range of keys.
+//!
+//! A treap is a binary search tree whose nodes also have random priorities, with the highest at the
+//! root, which keeps it balanced. Each node knows the highest end of the ranges below it, so a
+//! search can skip subtrees that end before the key.
 //!
 //! Decision: an interval tree, balanced as a treap. Reason: a write visits only the waiters that it
 //! wakes and the paths to them. Rejected: a map by prefix, which cannot index arbitrary ranges.

@@ -1,4 +1,7 @@
 //! Connects to a server knowing nothing but the public key of its certificate authority.
+//!
+//! A new machine has no certificate files yet. Its join token contains an [`Anchor`], with which it
+//! verifies the server before it sends the token's secret.
 
 use crate::tls::ANY_SERVER;
 use crate::tls::verify::provider;

@@ -22,8 +22,9 @@ use x509_parser::extensions::ParsedExtension;
 /// Certificate lifetime in years.
 pub(crate) const VALIDITY_YEARS: i32 = 10;
 
-/// The whole subject of every CA that raftlab generates. Earlier versions put it into certificates
-/// without reading it.
+/// The whole subject of every CA that raftlab generates, by which such a CA is recognized. It must
+/// not change: earlier versions write it into certificates as the issuer, without reading the CA's
+/// certificate.
 const COMMON_NAME: &str = "raftlab cluster authority";
 
 /// The position of the issuer among the signed fields of a certificate, after the version, the
@@ -40,6 +41,8 @@ pub struct Authority {
     key: Key,
 }
 
+/// Returns the parameters for a certificate that is valid from the year before `year`, which allows
+/// for wrong clocks, until [`VALIDITY_YEARS`] after it.
 fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<CertificateParams> {
     let mut params = CertificateParams::new(alt_names).map_err(io::Error::other)?;
     params.distinguished_name.push(DnType::CommonName, common_name);
@@ -51,6 +54,7 @@ fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<Ce
     Ok(params)
 }
 
+/// Whether the certificate contains the public half of this key.
 fn has_key(certificate: &CertificateDer<'_>, key: &Key) -> bool {
     parse(certificate)
         .is_ok_and(|parsed| *parsed.public_key().subject_public_key.data == *key.der_bytes())
@@ -152,7 +156,8 @@ impl Authority {
         Authority::self_signed(self.key, year)
     }
 
-    /// Returns a certificate in PEM format.
+    /// Issues a certificate for these names and this key, and verifies it. Returns it in PEM
+    /// format.
     pub(crate) fn issue(&self, names: &Names, key: &Key, year: i32) -> io::Result<String> {
         let issue_error = |cause: &str| {
             io::Error::other(format!(

@@ -1,6 +1,9 @@
 //! Creates the certificate authority and the certificates of a cluster, for `kv tls init` and
 //! `kv tls renew`.
 //!
+//! All files are in one folder: `ca.pem` and `ca-key.pem` for the certificate authority (CA), and
+//! `NAME.pem` and `NAME-key.pem` for each server or client, which is called a *holder*.
+//!
 //! Invariants
 //! - A usable key is never overwritten, and a certificate is replaced only by one for the same key,
 //!   so the two always match.
@@ -48,7 +51,9 @@ impl Holder {
     fn read(folder: &Path, name: &str) -> io::Result<Holder> {
         let names = Names::of(&read_certificates(&folder.join(format!("{name}.pem")))?[0]);
         let server = names.is_server();
-        // The file need not be named after its server.
+
+        // The hosts are the names that `names` does not add by itself. If the file is not named
+        // after its server, that server's name stays among them.
         let mut hosts = names.alt_names;
         hosts.retain(|host| host != ANY_SERVER && *host != server_name(name));
         Ok(Holder { name: name.to_owned(), server, hosts })

@@ -1,4 +1,7 @@
 //! TLS for one server or client, configured from files.
+//!
+//! The files are read again when they change, so certificates can be replaced without a restart. No
+//! task watches them: they are checked when the configuration is used, at most once a second.
 
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
@@ -108,6 +111,7 @@ struct Inner {
     loaded: Mutex<LoadedConfig>,
 }
 
+/// The configuration in use, and what is needed to notice new files.
 struct LoadedConfig {
     config: Arc<Config>,
     file_checksums: [Option<u32>; 3],
@@ -124,7 +128,7 @@ impl LoadedConfig {
             return;
         }
 
-        match configure(files).and_then(|config| self.config.replace_with(config, files)) {
+        match configure(files).and_then(|config| self.config.check_replacement(config, files)) {
             Ok(config) => {
                 self.config = Arc::new(config);
                 self.file_checksums = file_checksums;
@@ -328,9 +332,9 @@ fn with_certificate<S>(
 }
 
 impl Config {
-    /// Returns the new configuration, unless other servers would reject its certificate for a
-    /// reason that does not apply to the current one.
-    fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
+    /// Returns `new` if it may replace this configuration. It may not if other servers would reject
+    /// its certificate for a reason that does not apply to the current certificate.
+    fn check_replacement(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
         let Some(certificate) = self.chain.first() else { return Ok(new) };
         let servers = servers(certificate);
         let find_problems = |config: &Config| {

@@ -1,5 +1,7 @@
-//! Private keys in PKCS#8, PKCS#1 or SEC1 form. With ring, rcgen reads only the first, so rustls
-//! loads them.
+//! Private keys for signing certificates. A key file may be in PKCS#8, PKCS#1 or SEC1 form.
+//!
+//! `rcgen`, which creates the certificates, reads only PKCS#8 with the `ring` backend. So `rustls`
+//! loads the key, and [`Key`] implements the traits through which `rcgen` signs with it.
 
 use rcgen::{PublicKeyData, SignatureAlgorithm, SigningKey};
 use rustls::SignatureScheme;
@@ -11,6 +13,7 @@ use std::path::Path;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
+/// The supported signature algorithms, as `rustls` and `rcgen` name them.
 const ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &rcgen::PKCS_ECDSA_P256_SHA256),
     (SignatureScheme::ECDSA_NISTP384_SHA384, &rcgen::PKCS_ECDSA_P384_SHA384),

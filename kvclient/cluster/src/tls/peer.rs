@@ -1,4 +1,5 @@
-//! The certificate at the other end of a connection.
+//! The certificate at the other end of a connection: whom it identifies, and whether its
+//! certificate authority (CA) is still trusted.
 
 use crate::tls::endpoint::{CHECK_INTERVAL, Config};
 use crate::tls::verify::is_valid_for;
@@ -23,6 +24,7 @@ pub struct PeerCertificate {
 pub struct KeyId(String);
 
 impl KeyId {
+    /// Returns the certificate's public key, or the whole certificate if it cannot be parsed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> KeyId {
         let key = parse(certificate)
             .map_or(&certificate[..], |parsed| parsed.tbs_certificate.subject_pki.raw);

@@ -22,6 +22,7 @@ pub(crate) fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'s
 
 pub(crate) fn to_pem<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
     let to_block = |certificate: &CertificateDer<'_>| {
+        // PEM has lines of 64 characters, which encode 48 bytes.
         let lines: String =
             certificate.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
         format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
@@ -39,7 +40,8 @@ pub(crate) struct Replacement {
 impl Replacement {
     /// Writes the content next to the file. Only its owner can read a private key.
     pub(crate) fn prepare(path: &Path, text: &str) -> io::Result<Replacement> {
-        // Several servers may share a directory.
+        // `is_shared`, because several servers with the same directory may replace the file at
+        // once.
         let options = atomic::Options { is_private: text.contains("PRIVATE KEY"), is_shared: true };
         let result = atomic::Replacement::create(path, options).and_then(|file| {
             file.file().write_all(text.as_bytes())?;

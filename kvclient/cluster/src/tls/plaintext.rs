@@ -22,12 +22,14 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between identical log messages.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Inspects the first byte of a connection. A plain HTTP request gets an explanatory response,
-/// because people often send one by hand.
+/// Inspects the first byte of a connection, and returns a socket that yields that byte again. A
+/// plain HTTP request gets an explanatory response instead, because people often send one by hand.
 pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Socket<S>> {
     let (mut from, mut to) = split(socket);
     let mut first = vec![0];
     from.read_exact(&mut first).await?;
+
+    // An HTTP request starts with its method, such as `GET`.
     if first[0].is_ascii_uppercase() {
         to.write_all(tls_required_response().as_bytes()).await?;
         to.shutdown().await?;
@@ -39,6 +41,8 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
             "rejected an HTTP request without TLS. Clients must use https:// and a certificate",
         ));
     }
+
+    // Any other plaintext client is passed on, and gets an alert from the TLS handshake.
     if first[0] != TLS_HANDSHAKE_BYTE {
         warn_limited(
             "rejected a connection without TLS: this server requires it. Enable TLS on all servers \
@@ -71,6 +75,7 @@ pub fn warn_limited(reason: &'static str) {
     }
 }
 
+/// Returns true at most once per [`LOG_INTERVAL`] for each message, and notes the time if it does.
 pub(crate) fn should_log(message: &'static str) -> bool {
     thread_local! {
         /// Not shared between threads, so that simulated runs do not affect each other.

@@ -27,7 +27,9 @@ pub(crate) fn expiry_times(
     let chain = parse_all(chain)?;
     let authorities = parse_all(authorities)?;
     let chain_expiry = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
-    // During CA rotation there are two CAs, usually with the same name.
+
+    // Use the CA that has signed the chain, or any CA if none has. Check the signature, because
+    // during a rotation there are two CAs, usually with the same name.
     let has_signed = |issuer: &&X509Certificate<'_>| {
         chain
             .iter()

@@ -83,6 +83,8 @@ impl PendingBatch {
     }
 }
 
+/// Calls `read` with a sink for its entries, and sends a batch whenever the next entry does not
+/// fit. `make_batch` builds the message from a batch's text and binary entries.
 fn send_batches<T>(
     read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
     make_batch: impl Fn(Batch, BinaryBatch) -> T,
@@ -103,6 +105,7 @@ fn send_batches<T>(
         Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
 
+    // Send the last batch, and then the error if reading has failed.
     let PendingBatch { texts, binary, bytes } = pending;
     if bytes > 0 && sender.blocking_send(Ok(make_batch(texts, binary))).is_err() {
         return;

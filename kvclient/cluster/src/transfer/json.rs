@@ -8,6 +8,9 @@
 //! because multiple objects are probably records in some other format. The order of its fields does
 //! not matter.
 //!
+//! The file is never loaded whole. Serde calls a visitor for each part as it is parsed; the types
+//! named `…Seed` are these visitors, and pass every complete entry to an `EntryReceiver`.
+//!
 //! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept
 //! in memory.
 
@@ -61,11 +64,13 @@ enum Producer {
     Etcd,
 }
 
+/// Passes each entry to `on_entry`. Unless `allow_binary` is set, a non-text entry is an error.
 pub(crate) fn read<E>(
     input: impl Read,
     allow_binary: bool,
     mut on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
+    // Serde's errors cannot carry the callback's error, so it is kept here while the parser stops.
     let mut stopped = None;
     let mut keys = KeysOnlyGuard::new(allow_binary);
     let mut on_entry = |entry: AnyEntry, has_value: bool| {
@@ -86,6 +91,7 @@ pub(crate) fn read<E>(
     }
 }
 
+/// Reads all top-level items of the file.
 fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Result<()> {
     let mut json = serde_json::Deserializer::from_reader(input);
     // `end` fails as long as another top-level item follows.

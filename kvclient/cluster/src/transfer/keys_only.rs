@@ -15,7 +15,8 @@ pub(crate) struct KeysOnlyGuard {
 }
 
 impl KeysOnlyGuard {
-    /// `allows_empty` indicates whether an entry without a value would clear its key.
+    /// If `allows_empty` is false, the import skips empty values anyway, so the guard lets every
+    /// entry through.
     pub(crate) fn new(allows_empty: bool) -> KeysOnlyGuard {
         KeysOnlyGuard { buffered: Vec::new(), bytes: 0, has_values: !allows_empty }
     }

@@ -4,7 +4,8 @@ use crate::protocol::MAX_REQUEST_BYTES;
 use std::cell::Cell;
 use std::io::{self, Read};
 
-/// The largest valid entry takes twice its size in a file if it consists of quotes.
+/// The limit for one entry in a file. The largest valid entry takes twice its size if it consists
+/// of quotes, which CSV doubles. The rest allows for other columns and fields.
 pub(crate) const MAX_ENTRY_BYTES: usize = 2 * MAX_REQUEST_BYTES + (512 << 10);
 /// What a byte outside of strings counts for: a field of a few bytes takes hundreds in memory.
 const STRUCTURE_WEIGHT: usize = 64;

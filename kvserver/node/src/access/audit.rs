@@ -1,5 +1,9 @@
 //! The audit log: who changed what, and from where. The server that receives a request records it.
 //!
+//! Each line has a user, the address that the request came from, an action such as `put key 'a'`,
+//! and a result: `ok`, or the cause of the failure. The `record_*` functions write lines, and the
+//! `describe_*` functions produce the actions.
+//!
 //! Invariant: keys appear, but values, passwords, hashes and tokens never do.
 
 use kv_cluster::auth::{Channel, Client, describe_keys};
@@ -10,11 +14,12 @@ use kvclient::protocol::{KvCall, KvOutcome};
 use std::borrow::Cow;
 
 /// Writes one line of the audit log.
-fn write(client: &Client, user: &str, action: &str, result: &str) {
+fn write_line(client: &Client, user: &str, action: &str, result: &str) {
     let from = client.address.map_or_else(|| "local".to_owned(), |address| address.to_string());
     tracing::info!(target: "audit", user, from, action, result, "audit");
 }
 
+/// Returns the user for a line. Callers that are not users get a name in parentheses.
 fn caller_name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
     match (caller, &client.channel) {
         (Caller::User { name, .. }, _) => name.into(),
@@ -26,9 +31,16 @@ fn caller_name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
     }
 }
 
-/// Returns an error's message without its advice.
-fn reason(error: &impl ToString) -> String {
-    error.to_string().split(". ").next().unwrap_or_default().to_owned()
+/// Returns the first sentence of an error's message.
+///
+/// Messages have the form "what failed: cause. What to do". The advice is meant for the client, and
+/// is of no use to a reader of the log.
+fn without_advice(error: &impl ToString) -> String {
+    let message = error.to_string();
+    match message.split_once(". ") {
+        Some((failure, _advice)) => failure.to_owned(),
+        None => message,
+    }
 }
 
 /// Records the result of an administrative request.
@@ -39,59 +51,64 @@ pub(super) fn record<T>(
     result: &Result<T, NodeError>,
 ) {
     match result {
-        Ok(_) => write(client, &caller_name(client, caller), action, "ok"),
-        // The client repeats the request until it is complete.
+        Ok(_) => write_line(client, &caller_name(client, caller), action, "ok"),
+        // The change is still in progress. The client repeats the request until it is complete, and
+        // only that last attempt is recorded.
         Err(NodeError::UnderWay) => {}
-        Err(error) => write(client, &caller_name(client, caller), action, &reason(error)),
+        Err(error) => {
+            write_line(client, &caller_name(client, caller), action, &without_advice(error))
+        }
     }
 }
 
-/// Runs a write. If its client gives up and the write is dropped, it may still be executed, so that
-/// is recorded too.
-pub(super) async fn unless_cancelled<T>(
+/// Runs `request` and returns its result, which the caller must record.
+///
+/// If the client hangs up first, this future is dropped, but the request may still be executed. In
+/// that case `action`, if there is one, is recorded here with an unknown outcome.
+pub(super) async fn record_if_cancelled<T>(
     client: &Client,
     caller: &Caller,
     action: Option<&str>,
     request: impl Future<Output = T>,
 ) -> T {
-    struct Guard<'a> {
-        client: &'a Client,
-        caller: &'a Caller,
-        action: Option<&'a str>,
-    }
-
-    impl Drop for Guard<'_> {
-        fn drop(&mut self) {
-            if let Some(action) = self.action {
-                write(
-                    self.client,
-                    &caller_name(self.client, self.caller),
-                    action,
-                    &reason(&NodeError::Unknown),
-                );
-            }
-        }
-    }
-
-    let mut guard = Guard { client, caller, action };
+    let mut guard = CancellationGuard { client, caller, action };
     let result = request.await;
     guard.action = None;
     result
 }
 
+/// Records an action with an unknown outcome when it is dropped.
+struct CancellationGuard<'a> {
+    client: &'a Client,
+    caller: &'a Caller,
+    /// `None` if there is nothing to record: the request has completed, or is not audited.
+    action: Option<&'a str>,
+}
+
+impl Drop for CancellationGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(action) = self.action {
+            let user = caller_name(self.client, self.caller);
+            write_line(self.client, &user, action, &without_advice(&NodeError::Unknown));
+        }
+    }
+}
+
 /// Records a request before it runs, so that a client cannot avoid the record by hanging up.
 pub(crate) fn record_start(client: &Client, caller: &Caller, action: &str) {
-    write(client, &caller_name(client, caller), action, "started");
+    write_line(client, &caller_name(client, caller), action, "started");
 }
 
 pub(super) fn record_failed_login(client: &Client, user: &str, error: AuthError) {
-    write(client, user, "log in", &reason(&error));
+    write_line(client, user, "log in", &without_advice(&error));
 }
 
+/// Records that a client was refused because its server certificate does not belong to a member.
 pub(super) fn record_former_member(client: &Client) {
-    write(client, &caller_name(client, &Caller::Anonymous), "log in", "not a member");
+    write_line(client, &caller_name(client, &Caller::Anonymous), "log in", "not a member");
 }
 
+/// Records a request that was refused because the caller does not meet its requirement.
 pub(super) fn record_denial(
     client: &Client,
     caller: &Caller,
@@ -99,17 +116,17 @@ pub(super) fn record_denial(
     error: AuthError,
 ) {
     let action = match requirement {
-        Requirement::Keys(Access::Read, keys) => format!("read {}", describe(keys)),
-        Requirement::Keys(_, keys) => format!("write {}", describe(keys)),
-        Requirement::Operation(operation) => describe_operation(operation, None),
-        Requirement::Command(command) => describe_command(command, None),
+        Requirement::Keys(Access::Read, keys) => format!("read {}", describe_range(keys)),
+        Requirement::Keys(_, keys) => format!("write {}", describe_range(keys)),
+        Requirement::Operation(operation) => operation_actions(operation, None).join(", "),
+        Requirement::Command(command) => describe_command(command),
         Requirement::Leases(..) | Requirement::AllLeases => "access leases".to_owned(),
         Requirement::Login => "send a request".to_owned(),
         Requirement::Root | Requirement::RootOrUser(_) | Requirement::RootOrRole(_) => {
             "administer".to_owned()
         }
     };
-    write(client, &caller_name(client, caller), &action, &reason(&error));
+    write_line(client, &caller_name(client, caller), &action, &without_advice(&error));
 }
 
 /// Records the outcome of a key/value write, unless it is a failed compare-and-swap or a refused
@@ -122,12 +139,13 @@ pub(super) fn record_outcome(
 ) {
     let result = match outcome {
         Ok(KvOutcome::Swapped { swapped: false }) => return,
-        Ok(KvOutcome::Failed {}) => reason(&AuthError::PermissionDenied),
-        Ok(KvOutcome::Unknown {}) => reason(&NodeError::Unknown),
+        // The key/value protocol has no error for a denial, and reports it as a failure.
+        Ok(KvOutcome::Failed {}) => without_advice(&AuthError::PermissionDenied),
+        Ok(KvOutcome::Unknown {}) => without_advice(&NodeError::Unknown),
         Ok(_) => "ok".to_owned(),
-        Err(error) => reason(error),
+        Err(error) => without_advice(error),
     };
-    write(client, &caller_name(client, caller), action, &result);
+    write_line(client, &caller_name(client, caller), action, &result);
 }
 
 /// Records the result of a command, unless it succeeded and only read.
@@ -139,23 +157,24 @@ pub(super) fn record_command(
 ) {
     let (done, result) = match result {
         Ok(Ok(answer)) => (Some(&answer.done), format!("ok at revision {}", answer.revision)),
-        Ok(Err(error)) => (None, reason(error)),
-        Err(error) => (None, reason(error)),
+        Ok(Err(error)) => (None, without_advice(error)),
+        Err(error) => (None, without_advice(error)),
     };
-    let action = describe_command(command, done);
-    if !action.is_empty() {
-        write(client, &caller_name(client, caller), &action, &result);
+    let actions = command_actions(command, done);
+    if !actions.is_empty() {
+        write_line(client, &caller_name(client, caller), &actions.join(", "), &result);
     }
 }
 
-fn describe(keys: &Keys) -> String {
+/// Describes keys, for example as `key 'a'`, `prefix 'a/'` or `from 'a' end 'c'`.
+fn describe_range(keys: &Keys) -> String {
     let parts = describe_keys(keys)
         .into_iter()
         .map(|(name, key)| format!("{name} '{}'", key.escape_ascii()));
     parts.collect::<Vec<_>>().join(" ")
 }
 
-/// Describes a write.
+/// Describes a call of the key/value protocol. Returns `None` for a get, which is not recorded.
 pub(super) fn describe_call(call: &KvCall) -> Option<String> {
     let verb = match call {
         KvCall::Get { .. } => return None,
@@ -163,38 +182,46 @@ pub(super) fn describe_call(call: &KvCall) -> Option<String> {
         KvCall::Append { .. } => "append to",
         KvCall::Delete { .. } => "delete",
     };
-    Some(format!("{verb} {}", describe(&Keys::One(call.key().into()))))
+    Some(format!("{verb} {}", describe_range(&Keys::One(call.key().into()))))
 }
 
-/// Describes the writes that were executed, or all operations if there is no result.
-fn describe_operation(operation: &Operation, done: Option<&Done>) -> String {
-    let parts: Vec<String> = match (operation, done) {
+/// Lists the actions of an operation.
+///
+/// If its result `done` is known, these are the writes that were executed, so the list is empty if
+/// it only read. Otherwise they are all reads and writes, from both branches of a transaction.
+fn operation_actions(operation: &Operation, done: Option<&Done>) -> Vec<String> {
+    match (operation, done) {
         (Operation::Read(_), Some(_)) => Vec::new(),
-        (Operation::Read(read), None) => vec![format!("read {}", describe(&read.keys))],
-        (Operation::Put(put), _) => vec![format!("put {}", describe(&Keys::One(put.key.clone())))],
-        (Operation::Delete(delete), _) => vec![format!("delete {}", describe(&delete.keys))],
+        (Operation::Read(read), None) => vec![format!("read {}", describe_range(&read.keys))],
+        (Operation::Put(put), _) => {
+            vec![format!("put {}", describe_range(&Keys::One(put.key.clone())))]
+        }
+        (Operation::Delete(delete), _) => vec![format!("delete {}", describe_range(&delete.keys))],
         (Operation::Txn(txn), Some(Done::Txn(succeeded, answers))) => {
             let branch = if *succeeded { &txn.success } else { &txn.failure };
-            branch
-                .iter()
-                .zip(answers)
-                .map(|(operation, answer)| describe_operation(operation, Some(&answer.done)))
-                .collect()
+            let mut actions = Vec::new();
+            for (operation, answer) in branch.iter().zip(answers) {
+                actions.extend(operation_actions(operation, Some(&answer.done)));
+            }
+            actions
         }
-        (Operation::Txn(txn), _) => txn
-            .success
-            .iter()
-            .chain(&txn.failure)
-            .map(|operation| describe_operation(operation, None))
-            .collect(),
-    };
-    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
+        (Operation::Txn(txn), _) => {
+            let both_branches = txn.success.iter().chain(&txn.failure);
+            both_branches.flat_map(|operation| operation_actions(operation, None)).collect()
+        }
+    }
 }
 
-pub(super) fn describe_command(command: &Command, done: Option<&Done>) -> String {
-    match command {
+/// Describes a command whose result is not known.
+pub(super) fn describe_command(command: &Command) -> String {
+    command_actions(command, None).join(", ")
+}
+
+/// Like [`operation_actions`], for any command.
+fn command_actions(command: &Command, done: Option<&Done>) -> Vec<String> {
+    let action = match command {
         Command::Do(operation) | Command::DoOverlapping(operation) => {
-            describe_operation(operation, done)
+            return operation_actions(operation, done);
         }
         Command::Compact(revision) => format!("compact to revision {revision}"),
         Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } => {
@@ -203,7 +230,8 @@ pub(super) fn describe_command(command: &Command, done: Option<&Done>) -> String
         Command::Revoke(lease) => format!("revoke lease {lease:x}"),
         Command::SetMetadata { name, .. } => format!("update {name}"),
         Command::Auth(change) => describe_change(change),
-    }
+    };
+    vec![action]
 }
 
 pub(super) fn describe_change(change: &AuthChange) -> String {
@@ -219,10 +247,10 @@ pub(super) fn describe_change(change: &AuthChange) -> String {
         AuthChange::DeleteRole { role } => format!("delete role {role}"),
         AuthChange::GrantPermission { role, permission } => {
             let access = format!("{:?}", permission.access).to_lowercase();
-            format!("grant {access} on {} to role {role}", describe(&permission.keys))
+            format!("grant {access} on {} to role {role}", describe_range(&permission.keys))
         }
         AuthChange::RevokePermission { role, keys } => {
-            format!("revoke {} from role {role}", describe(keys))
+            format!("revoke {} from role {role}", describe_range(keys))
         }
     }
 }

@@ -1,5 +1,8 @@
 //! Verifies passwords and tokens.
 //!
+//! A *source* is a user together with an IP address. To slow down guessing, the server remembers
+//! the recent login attempts of each source.
+//!
 //! Invariants
 //! - bcrypt never runs on the server's thread.
 //! - Attempts for one user from one address are checked one at a time, with growing pauses after
@@ -35,7 +38,7 @@ const MAX_CONCURRENT_HASHES: usize = 2;
 const FAILURES_BEFORE_BACKOFF: u32 = 2;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
-/// How long an attempt waits for earlier ones.
+/// How long an attempt waits for earlier attempts from the same source before it is refused.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 /// How long attempts are remembered.
 const ATTEMPT_TTL: Duration = Duration::from_secs(600);
@@ -48,6 +51,7 @@ const MAX_WRONG_PASSWORDS: usize = 32;
 /// A keyed hash of a name, a password and the stored hash that it was compared with.
 type Fingerprint = [u8; 32];
 
+/// The number of recent failed attempts from one source, and the time of the last one.
 #[derive(Clone, Copy)]
 struct Failures {
     count: u32,
@@ -56,6 +60,7 @@ struct Failures {
 
 /// The attempts for one user from one address.
 struct Attempts {
+    /// Held during an attempt, so that a source cannot guess several passwords at once.
     attempt_lock: Mutex<()>,
     failures: Cell<Failures>,
     /// The last correct password. HTTP clients send their password with every request.
@@ -90,8 +95,10 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// Returns the ways to read a login. Clients split `name:password` at the first colon, which
-    /// may be part of the name.
+    /// Returns the possible interpretations of a login; there is always at least one.
+    ///
+    /// Clients split `name:password` at the first colon, but a name may contain colons. So `a:b:c`
+    /// is user `a` with password `b:c`, or user `a:b` with password `c`, if these users exist.
     pub(super) fn candidates(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
         let login_text = format!("{name}:{password}");
         let claim_at = |colon: usize| {
@@ -160,6 +167,7 @@ fn is_correct(password: &str, stored_hash: Option<Bytes>) -> bool {
 }
 
 impl Logins {
+    /// Runs a bcrypt computation on another thread. Returns `None` during a shutdown.
     async fn run_off_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -196,6 +204,7 @@ impl Logins {
         result
     }
 
+    /// Checks the password of one claim, after any pause that its source has to wait.
     async fn verify_password(
         &self,
         address: Option<IpAddr>,
@@ -253,6 +262,7 @@ impl Logins {
         })
     }
 
+    /// Returns the recent attempts from a source, and starts to track it if it is new.
     fn attempts(&self, source: Source) -> Rc<Attempts> {
         let mut by_source = self.attempts.borrow_mut();
         by_source.touch(&source, unix_time(), ATTEMPT_TTL);

@@ -1,4 +1,5 @@
-//! Logins, and requests that read or change users and roles.
+//! Handles a client's [`AuthRequest`]: a login, or a request that reads or changes users and roles.
+//! Changes go through the Raft log like any other write.
 
 use crate::access::audit;
 use crate::access::session::Session;
@@ -11,8 +12,8 @@ use kv_store::{Command, Requirement};
 /// The longest name of a new user or role. It must fit into a handshake and into a header.
 const MAX_NAME_BYTES: usize = 255;
 
-/// Checks a new name. The store accepts any, because logs and snapshots from earlier versions may
-/// contain it.
+/// Checks the name of a new user or role. The store itself accepts any name, because logs and
+/// snapshots from earlier versions may contain names that are refused here.
 fn check_name(name: &str) -> Result<(), NodeError> {
     let cause = if name.len() > MAX_NAME_BYTES {
         format!("is longer than {MAX_NAME_BYTES} bytes")
@@ -68,7 +69,7 @@ impl Session {
         // Execute the change, and record it in the audit log.
         let action = audit::describe_change(&change);
         let write = self.node.router.execute_as(&caller, Command::Auth(change));
-        let result = audit::unless_cancelled(&self.client, &caller, Some(&action), write).await;
+        let result = audit::record_if_cancelled(&self.client, &caller, Some(&action), write).await;
         let result = self.normalize_auth_error(result);
         audit::record(&self.client, &caller, &action, &result);
         result.map(|_| AuthResponse::Done)

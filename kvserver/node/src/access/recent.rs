@@ -23,8 +23,10 @@ impl<K, V> Default for Recent<K, V> {
 }
 
 impl<K: Hash + Eq, V> Recent<K, V> {
-    /// Marks an entry as used, and makes space to add it to `current` if it does not exist. An
-    /// entry lasts for at least `lifetime`, unless [`MAX_ENTRIES`] others are used before then.
+    /// Marks the entry for `key` as used, which moves it to `current`. If there is no such entry,
+    /// the caller may then insert it into `current` without exceeding the size limit.
+    ///
+    /// An entry lasts for at least `lifetime`, unless [`MAX_ENTRIES`] others are used before then.
     pub(super) fn touch<Q>(&mut self, key: &Q, now: Duration, lifetime: Duration)
     where
         K: std::borrow::Borrow<Q>,

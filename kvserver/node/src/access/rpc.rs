@@ -1,4 +1,7 @@
-//! The permissions that each call needs.
+//! Checks the permissions for each call of a client, and records the call in the audit log.
+//!
+//! A [`Session`] implements the same RPC traits as the server. Each method authorizes the client,
+//! and then passes the call on to the server, which checks nothing.
 //!
 //! Status and health checks need none, because they are needed most when logins cannot be verified.
 //!
@@ -28,7 +31,8 @@ use raft::core::{Index, Server};
 use std::pin::pin;
 use tarpc::context::Context;
 
-/// The number of client IDs that a session remembers. Further ones are not reused.
+/// The number of assigned client IDs that a session remembers. While authentication is enabled, a
+/// client can give back only these for reuse.
 const MAX_CLIENT_IDS: usize = 4096;
 
 fn read_access(keys: &Keys) -> Requirement<'_> {
@@ -43,13 +47,17 @@ impl Session {
         request: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
-        let result = audit::unless_cancelled(&self.client, &caller, Some(&action), request).await;
+        let result =
+            audit::record_if_cancelled(&self.client, &caller, Some(&action), request).await;
         audit::record(&self.client, &caller, &action, &result);
         result
     }
 
-    /// Runs a request that changes the CA. `kv` repeats it until the servers have got far enough,
-    /// and the audit log leaves out these repetitions.
+    /// Runs a request that starts or finishes the replacement of the certificate authority (CA).
+    ///
+    /// `kv` repeats the request until all servers have reached the next step. The audit log should
+    /// show the operator's command once, so repetitions are not recorded. `last` is the previous
+    /// request about the CA in this session.
     async fn rotate(
         &self,
         request: RotationRequest,
@@ -63,19 +71,22 @@ impl Session {
         let is_start = request == RotationRequest::Start;
         let action = if is_start { "trust a new CA" } else { "finish replacing the CA" };
         let is_repeated = if is_start {
+            // A start is repeated if this session has started the same rotation, and the rotation
+            // is still at its first step.
             let is_same = last.is_some_and(|last| {
                 last.request == request && Some(&last.certificate) == certificate.as_ref()
             });
             is_same && target == Some(Step::TrustsBoth)
         } else {
-            // The new certificates end the connection, so a repetition may have a new session. A
-            // new command is recognized by asking for the status first.
+            // A finish is repeated if the rotation is past its first step. Switching certificates
+            // ends connections, so the repetition may arrive in a new session. A new `kv` command
+            // is recognized by asking for the status first.
             let is_new_command = last.is_some_and(|last| last.request == RotationRequest::Status);
             target > Some(Step::TrustsBoth) && !is_new_command
         };
 
         let audited = if is_repeated { None } else { Some(action) };
-        let result = audit::unless_cancelled(&self.client, &caller, audited, rotation).await;
+        let result = audit::record_if_cancelled(&self.client, &caller, audited, rotation).await;
 
         // Record a repetition only if it has created another CA, because the new key was lost.
         let is_new_authority =
@@ -86,9 +97,9 @@ impl Session {
         result
     }
 
-    /// Whether an administrator has asked for a server that cannot prove who it is, because the
-    /// cluster does not use TLS: with `etcdctl member add`, or by listing it in the settings of a
-    /// cluster that is being restored.
+    /// Whether a new server may add itself without the role `root`. Without TLS, it cannot prove
+    /// who it is, so an administrator must have named it in advance: with `etcdctl member add`, or
+    /// in the member list of a cluster that is being restored.
     fn is_expected(&self, server: Server, address: &str) -> bool {
         let node = &self.node;
         let is_listed = node
@@ -102,6 +113,7 @@ impl Session {
             && (is_restored || node.members.announcements().added_at(address) == Some(server))
     }
 
+    /// Calls `execute` recursively, which needs a boxed future.
     fn execute_again(
         self,
         context: Context,
@@ -243,6 +255,7 @@ impl NodeRpc for Session {
         read: Read,
         consistency: Consistency,
     ) -> StoreResult<Answer> {
+        // Limit the number of range reads in progress on this connection.
         let is_range = !matches!(read.keys, Keys::One(_));
         let _permit = if is_range { self.ranges.acquire().await.ok() } else { None };
         self.guard_read(
@@ -253,6 +266,7 @@ impl NodeRpc for Session {
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
+        // Limit the number of commands with large results in progress on this connection.
         let has_ranges = match &command {
             Command::Do(operation) | Command::DoOverlapping(operation) => has_ranges(operation),
             _ => false,
@@ -272,13 +286,13 @@ impl NodeRpc for Session {
         }
         let caller = authorization?;
 
-        // Execute it. It is copied only if the audit log or a second attempt needs it.
+        // Execute the command. It is copied only if the audit log or a second attempt needs it.
         let audited_command = self.describe_if_audited(|| Some(command.clone()));
-        let action = audited_command.as_ref().map(|command| audit::describe_command(command, None));
+        let action = audited_command.as_ref().map(audit::describe_command);
         let retry = self.has_unused_credentials(&caller).then(|| command.clone());
         let request = Box::pin(self.node.router.execute_as(&caller, command));
         let result = self.normalize_auth_error(
-            audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await,
+            audit::record_if_cancelled(&self.client, &caller, action.as_deref(), request).await,
         );
 
         // If authentication was enabled meanwhile, try again with the client's credentials.
@@ -363,6 +377,8 @@ impl NodeRpc for Session {
     ) -> Result<Option<BackupPart>, NodeError> {
         let part =
             self.guard_read(Requirement::Root, Box::pin(self.node().backup(context, next))).await;
+
+        // Record a backup once, at the request for its first part.
         if next.is_none() {
             audit::record(
                 &self.client,
@@ -497,31 +513,38 @@ impl NodeRpc for Session {
     }
 
     async fn operate_reserved(self, context: Context, call: KvCall) -> Response {
+        // The operation ID from the handshake can be used once. Without it, the server refuses.
         let Some(op) = self.reserved_op.take() else {
             return self.node().operate_reserved(context, call).await;
         };
-        // Rule K3 requires the arrival that `KvService` records for other requests.
+
+        // Record the request's arrival in the trace, as `KvService` does for other requests. The
+        // judge requires this event (rule K3).
         let arrival = Event::KvRecv { kind: KvKind::Request, from: Node::Client(op.client_id), op };
         self.node.router.host.recorder().record(arrival, None, None);
         Box::pin(Handlers::request(&self, Request { op, call })).await
     }
 
     async fn give_back(self, context: Context, lease: ClientIdLease) {
-        // Returning another client's ID would give it two owners.
-        if self.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_auth_enabled() {
+        // Take back only an ID that this session was given, because another client's ID would get
+        // two owners. Without authentication, clients are trusted.
+        let is_own_id = self.client_ids.borrow_mut().remove(&lease.client_id);
+        if is_own_id || !self.is_auth_enabled() {
             self.node().give_back(context, lease).await;
         }
     }
 }
 
-/// This protocol is the labs', and has no error for a denial. The operation fails, and the client
-/// can ask why.
+/// The key/value protocol of the labs. It has no error for a denial, so a denied operation simply
+/// fails, and the client can ask for the reason with another call.
 impl Handlers for Session {
     async fn request(&self, request: Request) -> Response {
         let server = &self.node.router.engine;
         let key = Keys::One(request.call.key().into());
 
-        // Only the log can tell whether a write is a retry of one that was allowed.
+        // A get needs read access now. A write needs only a login here, and its key is checked when
+        // it is executed: it may be a retry of a write that was allowed, which only the state
+        // machine can tell.
         let is_get = request.call.is_get();
         let caller = if is_get {
             self.authorize(read_access(&key)).await
@@ -539,6 +562,7 @@ impl Handlers for Session {
             }
         };
 
+        // Execute the request. Record a write that was executed, or may have been (`taken`).
         let action = self.describe_if_audited(|| audit::describe_call(&request.call));
         let response = server.request_as(&caller, request).await;
         match (&response, action) {

@@ -1,4 +1,11 @@
 //! A client's view of the server: establishes who the client is, and checks its permissions.
+//!
+//! A client proves who it is with *credentials* (a password or a token), or with its *channel* (the
+//! TLS certificate of its connection). The result is a [`Caller`], which the store compares with
+//! the [`Requirement`] of a request.
+//!
+//! This server's copy of the users and roles may lag behind the leader's. A request that the local
+//! copy allows goes ahead at once. Before refusing one, the server catches up and checks again.
 
 use crate::access::audit;
 use crate::access::logins::{Claim, Logins};
@@ -25,7 +32,7 @@ use tokio::sync::Semaphore;
 /// The maximum number of ranges and read-only transactions in progress on one connection.
 pub(crate) const MAX_RANGES: usize = 64;
 
-/// Whether an operation counts towards [`MAX_RANGES`].
+/// Whether an operation counts towards [`MAX_RANGES`]: it only reads, or may return many pairs.
 pub(crate) fn has_ranges(operation: &Operation) -> bool {
     operation.only_reads() || operation.max_pairs() > MAX_OPERATIONS as u64
 }
@@ -38,7 +45,8 @@ pub(crate) enum ClientVersion {
     Legacy,
 }
 
-/// A successful request about the CA.
+/// A successful request about the replacement of the certificate authority (CA). The audit log
+/// needs it to recognize repetitions.
 pub(super) struct LastRotation {
     pub(super) request: RotationRequest,
     /// The new CA's certificate in the response.
@@ -49,6 +57,7 @@ pub(super) struct LastRotation {
 #[derive(Clone)]
 pub(crate) struct Session(pub(crate) Rc<State>);
 
+/// The state of a [`Session`].
 pub(crate) struct State {
     pub(crate) node: NodeService,
     pub(crate) logins: Rc<Logins>,
@@ -126,7 +135,9 @@ impl Session {
         enrollment
     }
 
-    /// Reserves a client ID, unless this server is not ready, has been removed or is excluded.
+    /// Reserves a client ID during the handshake, so that a write can follow without another round
+    /// trip. `is_traced` says whether the client writes a trace. Returns `None` if this server is
+    /// not ready, has been removed or is excluded.
     pub(crate) fn reserve(&self, is_traced: bool) -> Option<Reservation> {
         let status = self.node.health.status();
         if !status.ready
@@ -143,8 +154,13 @@ impl Session {
         Some(reservation)
     }
 
-    /// Returns an unused ID whose operation number is short: the number of this server's start. So
-    /// even if an earlier start has assigned the same ID, the operation is not taken for a retry.
+    /// Returns a client ID for a client that writes a trace, where operation numbers should be
+    /// short.
+    ///
+    /// The operation's number is the number of times that this server has started. If an earlier
+    /// start assigned the same ID, its number was lower, so the new operation is not taken for a
+    /// retry. If the store may already have a session for the ID, the usual time-based number is
+    /// used instead.
     fn traced_lease(&self) -> ClientIdLease {
         let Router { client_ids, engine, .. } = &*self.node.router;
         let lease = client_ids.lease_unused(u64::from(engine.wal.incarnation()).saturating_sub(1));
@@ -246,11 +262,12 @@ impl Session {
         }
     }
 
+    /// Identifies a client that presents a server's certificate, which must belong to a member.
     async fn identify_server(&self, certificate: &PeerCertificate) -> Result<Caller, AuthError> {
         let admission = &self.node.admission;
         if !admission.is_own_certificate(certificate) {
-            // The server may have just been removed. Its status requests must work without a
-            // leader.
+            // Catch up, because that server may have just been removed. Ignore a failure: its
+            // status requests must work without a leader.
             let _ = self.refresh().await;
         }
         if !admission.is_member(certificate).await {
@@ -274,8 +291,9 @@ impl Session {
         self.client.credentials.is_some() && self.login.get() != Some(caller)
     }
 
-    /// Returns a function that tells whether a stream that starts now has lost the identity with
-    /// which it started.
+    /// Returns a function that tells whether a stream that starts now must be ended: its client is
+    /// no longer a member, or authentication has been enabled since, and the client's channel does
+    /// not identify a user or a server.
     pub(crate) fn watch_identity(&self) -> impl Fn() -> bool {
         let was_enabled = self.is_auth_enabled();
         let keeps_identity = || match &self.client.channel {
@@ -289,6 +307,7 @@ impl Session {
         }
     }
 
+    /// Checks a requirement against this server's copy of the users and roles, without catching up.
     pub(super) fn permits(
         &self,
         caller: &Caller,
@@ -306,11 +325,12 @@ impl Session {
         match self.known_caller() {
             Some(caller) if self.permits(&caller, requirement).is_ok() => Ok(caller),
             // Boxed, because every request would otherwise carry its state.
-            _ => Box::pin(self.verify(requirement)).await,
+            _ => Box::pin(self.identify_and_authorize(requirement)).await,
         }
     }
 
-    /// Returns the caller if that takes no waiting.
+    /// Returns the caller if it can be identified without waiting for the leader or hashing a
+    /// password.
     fn known_caller(&self) -> Option<Caller> {
         let State { client, login, .. } = &**self;
         self.with_auth(|auth| match (&client.credentials, &client.channel) {
@@ -327,8 +347,12 @@ impl Session {
         })?
     }
 
-    /// The slow path of [`authorize`](Self::authorize).
-    async fn verify(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+    /// The slow path of [`authorize`](Self::authorize): identifies the client, and catches up with
+    /// the leader before refusing it.
+    async fn identify_and_authorize(
+        &self,
+        requirement: Requirement<'_>,
+    ) -> Result<Caller, NodeError> {
         let version = self.with_auth(Auth::version);
         let mut identity = match self.identify().await {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),

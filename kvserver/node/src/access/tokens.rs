@@ -19,7 +19,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The tokens that are in use on this server. Times are measured from the Unix epoch.
 #[derive(Default)]
 pub(super) struct Tokens {
-    /// The key with which they were verified.
+    /// The signing key with which the tokens in `in_use` were verified.
     key: Secret<kv_store::Bytes>,
     in_use: Recent<String, VerifiedToken>,
 }
@@ -40,7 +40,9 @@ pub(super) fn issue(auth: &Auth, caller: &Caller, now: Duration) -> Secret<Strin
 fn read_caller(token: &str, key: &[u8], now: Duration) -> Option<Caller> {
     let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
     let (signature, claims) = bytes.split_first_chunk()?;
-    // Anybody could sign with the empty key, which is the one in a backup.
+
+    // Refuse the empty key, with which anybody could sign. A backup contains it in place of the
+    // real key.
     if key.is_empty() || !HMAC::verify(claims, key, signature) {
         return None;
     }

@@ -1,4 +1,6 @@
-//! The server's implementation of [`ControlRpc`].
+//! Answers the questions that servers ask each other about the cluster itself ([`ControlRpc`]): who
+//! the members are, whether a restarted server may take part again, and whether an upgrade or a new
+//! certificate authority is possible. The trait documents each call.
 
 use crate::api::node_service::NodeService;
 use crate::membership::migration::migration_blocker;
@@ -67,7 +69,8 @@ impl ControlRpc for NodeService {
     }
 }
 
-/// The calls that a server may make before it has been added.
+/// The service for an applicant: a server that asks to join and has not been added yet. It may only
+/// ask for the cluster's members and service.
 #[derive(Clone)]
 pub(crate) struct ApplicantService(pub(crate) NodeService);
 

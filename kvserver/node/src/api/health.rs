@@ -24,7 +24,6 @@ const FAILURES_BEFORE_LOG: u32 = 5;
 const MAX_SILENCE_MS: u64 = 2_000;
 /// How many days before a certificate expires to start warning.
 const CERTIFICATE_WARNING_DAYS: u64 = 14;
-/// A day in seconds.
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 
 fn check(name: &str, problem: Option<String>) -> Check {
@@ -41,6 +40,7 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    /// Returns this server's Raft state, its disk usage, and what it knows about each member.
     pub(crate) fn status(&self) -> NodeStatus {
         let server = &self.router.engine;
         let address_book = &self.peers.admission.address_book;
@@ -101,6 +101,7 @@ impl Health {
         }
     }
 
+    /// Runs all health checks. A `harmless` problem is only a warning: the server stays ready.
     pub(crate) fn checks(&self) -> Vec<Check> {
         let engine = &self.router.engine;
         let memory_problem = engine.capacity.memory_problem(engine.data_bytes());
@@ -109,7 +110,8 @@ impl Health {
             check("leader", self.leader_problem()),
             check("log", self.lag_problem()),
             check("disk", engine.capacity.disk_problem()),
-            // All servers fill up together, and must stay reachable for deletes.
+            // A full memory is only a warning: all servers fill up together, and must stay
+            // reachable for deletes.
             Check { harmless: true, ..check(Check::MEMORY, memory_problem) },
         ];
 
@@ -134,7 +136,7 @@ impl Health {
             let engine = &self.router.engine;
             engine.capacity.report(engine.data_bytes());
 
-            // Collect the problems, except those that `report` has just taken care of.
+            // Collect the problems, except those with disk and memory, which `report` logs itself.
             let mut problems = BTreeMap::new();
             for Check { name, problem, .. } in self.checks() {
                 if let Some(problem) = problem
@@ -159,8 +161,8 @@ impl Health {
     /// Logs when a follower stops responding to this leader, and when it responds again.
     pub(crate) async fn log_followers(self: Rc<Self>) {
         let raft = &self.peers.raft;
-        let heartbeats = 4 * self.issuer.settings.heartbeat.as_millis() as u64;
-        let max_silence_ms = MAX_SILENCE_MS.max(heartbeats);
+        let four_heartbeats_ms = 4 * self.issuer.settings.heartbeat.as_millis() as u64;
+        let max_silence_ms = MAX_SILENCE_MS.max(four_heartbeats_ms);
         let mut silent = BTreeSet::new();
         let mut leads_since = None;
         loop {
@@ -177,6 +179,8 @@ impl Health {
                 }
                 continue;
             }
+
+            // Log each change. A new leader first gives its followers time to respond.
             let leading_ms = leads_since.get_or_insert_with(Instant::now).elapsed().as_millis();
             silent.retain(|follower| followers.contains(follower));
             for follower in followers {
@@ -194,6 +198,7 @@ impl Health {
         }
     }
 
+    /// Returns why this server is not a working member of a cluster, if it is not.
     fn membership_problem(&self) -> Option<String> {
         let address_book = &self.peers.admission.address_book;
         match address_book.stage() {
@@ -219,6 +224,7 @@ impl Health {
             return None;
         }
 
+        // Find the other voters that are silent, or with which connections are refused.
         let members = raft.members();
         let refusals = self.peers.refusals.borrow();
         let is_responsive = |voter: &Server| {
@@ -230,6 +236,7 @@ impl Health {
             .filter(|peer| refusals.contains_key(peer) || !is_responsive(peer))
             .collect();
 
+        // Explain each refusal, and what to do if too few voters are left.
         let mut message = "there is no leader".to_owned();
         for (peer, refusal) in missing.iter().filter_map(|peer| Some((peer, refusals.get(peer)?))) {
             message += &format!(
@@ -249,6 +256,7 @@ impl Health {
         Some(message)
     }
 
+    /// Returns a problem if this server is a follower that is missing committed entries.
     fn lag_problem(&self) -> Option<String> {
         let engine = &self.router.engine;
         let state = engine.raft().state();

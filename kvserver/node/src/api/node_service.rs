@@ -1,4 +1,8 @@
 //! The server's implementation of [`NodeRpc`], the requests outside the key/value protocol.
+//!
+//! Most methods only pass the call on to a component. A read gives the router two closures: one
+//! that reads this server's state machine, and one that asks the leader. `begin_get` and
+//! `finish_get` record the read if the server writes a trace, and otherwise do nothing.
 
 use crate::api::health::Health;
 use crate::certificates::issuer::Issuer;
@@ -219,6 +223,9 @@ impl NodeRpc for NodeService {
 
     async fn find(self, _: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
         let store = self.router.store()?;
+
+        // A stale read on a server that has had no leader since its start is served from disk,
+        // which has committed entries that Raft has not delivered yet.
         let on_disk = self.router.disk_fallback(consistency).await?;
         let copy = match on_disk.as_deref() {
             Some(DiskState { machine: DiskMachine::Store(log), .. }) => Some(&log.machine.store),
@@ -231,6 +238,8 @@ impl NodeRpc for NodeService {
             self.router.caught_up_store().await?;
         }
 
+        // Read a single key at once, and a range in steps. An empty key is invalid, and `read`
+        // returns the error.
         let is_one_key = matches!(read.keys, Keys::One(_));
         let answer = if is_one_key || read.keys.first().is_empty() {
             store.with_store(|store| copy.unwrap_or(store).read(&read))
@@ -270,6 +279,8 @@ impl NodeRpc for NodeService {
         next: Option<(u64, u64)>,
     ) -> Result<Option<BackupPart>, NodeError> {
         let store = self.router.store()?;
+
+        // Continue a backup, or start one under a random ID.
         let (backup_id, parts_received) = match next {
             Some(next) => next,
             None => {
@@ -319,6 +330,8 @@ impl NodeRpc for NodeService {
     async fn snapshot(self, _: Context) -> Result<Index, NodeError> {
         let engine = &self.router.engine;
         let commit_index = engine.raft().state().commit_index;
+
+        // Keep asking the snapshot task until a snapshot covers the current commit index.
         let snapshot_taken = async {
             while engine.raft().snapshot_index() < commit_index {
                 self.snapshot_requested.send_replace(true);

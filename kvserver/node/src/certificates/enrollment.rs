@@ -1,5 +1,10 @@
 //! Creates and redeems [join tokens](kv_cluster::join).
 //!
+//! An operator creates a token and passes it to a new machine. The machine presents it to any
+//! server, and receives a server ID and the key of the certificate authority (CA). The replicated
+//! state (`Announcements`) has an *invitation* for each token: its expiry time, and who has used
+//! it.
+//!
 //! Invariant: a token admits one machine, whichever servers it is presented to. The cluster stores
 //! only its hash.
 
@@ -19,6 +24,7 @@ use raft::core::Server;
 /// How long an expired token is remembered, so that the reason for refusing it can be given.
 const RETENTION_SECONDS: u64 = 7 * 86_400;
 
+/// Returns the hash under which a secret is stored.
 fn fingerprint(Secret(secret): &Secret<[u8; 16]>) -> String {
     STANDARD.encode(hmac_sha256::Hash::hash(secret))
 }
@@ -106,9 +112,12 @@ impl Issuer {
         request: &EnrollmentRequest,
     ) -> Result<Server, NodeError> {
         self.check_not_rotating()?;
-        // An error here counts only if the token is valid and unused.
+
+        // Choose the ID now, but report a failure only below, once the token has turned out to be
+        // valid and unused.
         let new_id = self.choose_id(announcements, request.server);
 
+        // Check the token. `attempt` is a random number that the machine repeats when it retries.
         let attempt = fingerprint(&request.attempt);
         let Some(invitation) = announcements.invitations.get_mut(&fingerprint(&request.secret))
         else {

@@ -29,6 +29,7 @@ use tokio::time::{sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The replicated state of the latest rotation, that is, replacement of the CA.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Rotation {
     /// A cluster that is restored from a backup has another name, and ignores this state.
@@ -98,6 +99,8 @@ impl Issuer {
         self.router.update_metadata(update).await
     }
 
+    /// Handles an operator's request, and returns how far each server has got. A request does not
+    /// wait for the servers, so `kv` repeats it.
     pub(crate) async fn rotate(
         &self,
         request: RotationRequest,
@@ -121,6 +124,7 @@ impl Issuer {
         Ok(status)
     }
 
+    /// Returns the other servers that answer neither of two status requests.
     async fn unresponsive_servers(&self, servers: &BTreeSet<Server>) -> BTreeSet<Server> {
         let probes =
             servers.iter().filter(|server| **server != self.settings.me).map(async |server| {
@@ -129,7 +133,7 @@ impl Issuer {
                 }
                 // The connection to a server that has just restarted may still be backing off.
                 sleep(MAX_BACKOFF).await;
-                self.peers.status(*server).await.is_none().then_some(*server)
+                if self.peers.status(*server).await.is_none() { Some(*server) } else { None }
             });
         join_all(probes).await.into_iter().flatten().collect()
     }
@@ -150,8 +154,8 @@ impl Issuer {
     ) -> Result<(), NodeError> {
         let current = self.latest_rotation().await?;
         if let Some(state) = current.as_ref().filter(|state| state.target < Step::Finished) {
-            // Start over only if the key is lost with the few servers that have it. No client has
-            // been told about it then.
+            // A rotation is in progress. Replace it only if it has not reached a majority, and no
+            // responding server has its key. No client has been given its certificate in that case.
             let is_established =
                 2 * state.lagging_servers(members, Step::TrustsBoth).len() < members.len();
             if is_established || self.obtain_authority(state).await.is_some() {
@@ -266,6 +270,7 @@ impl Issuer {
         join_all(requests).await.into_iter().flatten().next()
     }
 
+    /// Brings this server's certificate files to a step, on another thread.
     async fn advance_files(&self, authority: Authority, step: Step) -> Result<(), NodeError> {
         let files =
             self.issuer_files().ok_or_else(|| invalid("this server does not have the CA's key"))?;
@@ -301,6 +306,8 @@ impl Issuer {
         // Check again with the latest state: this server may be replaying an earlier rotation.
         let Some(state) = self.latest_rotation().await?.filter(is_behind) else { return Ok(()) };
         let Some(authority) = self.obtain_authority(&state).await else { return Ok(()) };
+
+        // Change the files, wait until TLS has reloaded them, and only then report the step.
         self.advance_files(authority, state.target).await?;
         sleep(RELOAD_TIME).await;
         self.update_rotation(&state, |latest| _ = latest.steps.insert(me, state.target)).await?;
@@ -308,14 +315,19 @@ impl Issuer {
         Ok(())
     }
 
-    /// A server that was down while the others finished cannot read the log until its certificate
-    /// is from the new CA. It learns that from their certificates.
+    /// Switches to a certificate from the new CA if the other servers have finished the rotation
+    /// without this one.
+    ///
+    /// They then refuse its old certificate, so it cannot learn the target step from the log.
+    /// Instead, it looks at the certificates of the servers with which connections are refused.
     async fn switch_if_left_behind(&self) -> Result<(), NodeError> {
         let Some(files) = self.issuer_files() else { return Ok(()) };
         if self.peers.refusals.borrow().is_empty() {
             return Ok(());
         }
         let Ok(authority) = files.authority() else { return Ok(()) };
+
+        // Go on only if this server has the new CA's key, but still a certificate from the old CA.
         if !authority.is_generated() || authority.has_issued(&files.files.certificate) {
             return Ok(());
         }

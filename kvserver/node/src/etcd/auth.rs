@@ -1,4 +1,7 @@
-//! etcd's Auth service.
+//! etcd's Auth service: logins, users and roles.
+//!
+//! Reads are answered from this server's store once it has caught up with the leader. Changes are
+//! converted to the [`AuthRequest`] of the native protocol, and handled by the client's session.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{keys, permission, permission_message};
@@ -85,6 +88,7 @@ impl ServerContext {
         Ok(AuthRoleGetResponse { header: self.current_header(), perm })
     }
 
+    /// Checks the requirement, and calls `read` with the latest users and roles.
     async fn read_auth<T>(
         &self,
         requirement: Requirement<'_>,
@@ -116,6 +120,7 @@ async fn read_change(
     method: &str,
     mut requests: impl RequestStream,
 ) -> Result<AuthRequest, Status> {
+    // Reads the request. A macro, because the message has a different type in each arm below.
     macro_rules! request {
         () => {
             requests.single_message().await?

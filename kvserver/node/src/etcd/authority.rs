@@ -1,12 +1,15 @@
-//! Accepts clients that send an invalid `:authority` header.
+//! Accepts clients that send an invalid `:authority` header, which is HTTP/2's equivalent of
+//! `Host`.
 //!
 //! etcd 3.4 Go clients send `http://127.0.0.1:2379` as the authority for some calls, instead of a
 //! host and a port, and 3.5.0 sends all its endpoints: `#initially=[http://a:2379;http://b:2379]`.
 //! `h2` rejects both. This server never reads the authority, so it overwrites each one with a valid
 //! name before `h2` sees it.
 //!
-//! The name has as many bytes on the wire, so no frame changes its length. Once decoded, it is no
-//! longer than the original, so HPACK's table keeps every entry that the client may refer to.
+//! HTTP/2 compresses headers with HPACK (RFC 7541), in which a field can refer to earlier ones in a
+//! *dynamic table*. The replacement has as many bytes on the wire as the original, so no frame
+//! changes its length. Once decoded, it is no longer than the original, so the table keeps every
+//! entry that the client may refer to.
 
 use std::ops::Range;
 
@@ -56,7 +59,8 @@ struct PartialInteger {
     shift: u32,
 }
 
-/// The parts of a header field. It may lack a name, or both strings.
+/// The part of a header field that the next byte belongs to. A field starts with an index. A name
+/// follows unless the index refers to one, and a value unless it refers to a whole field.
 #[derive(Clone, Copy, Default, PartialEq)]
 enum Part {
     #[default]
@@ -74,10 +78,12 @@ struct Fields {
     integer: Option<PartialInteger>,
     /// The offsets of the rest of the current string.
     text: Range<usize>,
+    /// Whether the current field's name is `:authority`, as far as it has been read.
     is_authority: bool,
     /// Whether the field is added to the dynamic table.
     is_indexed: bool,
-    /// One bit for each entry of that table, newest first: whether it is an authority.
+    /// One bit for each entry of the dynamic table, newest in the lowest bit: whether its name is
+    /// `:authority`. A later field may take its name from such an entry.
     table: u128,
 }
 
@@ -129,6 +135,8 @@ impl Fields {
         if matches!(self.flags, INDEXED_FIELD.. | TABLE_SIZE_UPDATE..LITERAL_WITH_INDEXING) {
             return;
         }
+
+        // `age` is the position in the dynamic table, if the index refers to a tracked entry of it.
         let age = index.checked_sub(FIRST_DYNAMIC).filter(|age| *age < u128::BITS as usize);
         self.is_authority = index == AUTHORITY || age.is_some_and(|age| self.table >> age & 1 == 1);
         self.is_indexed = self.flags >= LITERAL_WITH_INDEXING;
@@ -198,6 +206,7 @@ impl AuthorityRepair {
 
     /// Starts a frame if its head is complete.
     fn begin_frame(&mut self) {
+        // A frame starts with 9 bytes: its length (3), kind, flags and stream ID (4).
         let [high, middle, low, kind, flags, _, _, _, _, ref options @ ..] = self.head[..] else {
             return;
         };

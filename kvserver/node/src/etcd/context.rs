@@ -1,4 +1,8 @@
-//! The interface between the protocol and the server.
+//! Gives the handlers of etcd's methods access to the server.
+//!
+//! Every call receives a [`ServerContext`]. Its methods run requests through the client's
+//! [`Session`], which checks permissions, and convert errors to gRPC's [`Status`]. Sibling modules
+//! add the handlers themselves as further methods.
 
 use crate::access::session::Session;
 use crate::etcd::messages::ResponseHeader;
@@ -18,11 +22,13 @@ use std::ops::Deref;
 use std::rc::Rc;
 use tokio::sync::{Semaphore, watch};
 
+/// The header in which etcd's gRPC clients send their login token.
 const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
 
+/// What only etcd's protocol needs to know about a session and its server.
 impl Session {
-    /// Whether the client has connected with TLS, but without a certificate that is enough on its
-    /// own.
+    /// Whether the client uses TLS, but must still be identified before it may learn anything: it
+    /// has no certificate, or a server's certificate, which may belong to a removed member.
     pub(super) fn lacks_certificate(&self) -> bool {
         self.client.channel.is_unproven()
     }
@@ -34,14 +40,17 @@ impl Session {
 
     /// Returns the servers that report a nearly full disk, or have reached their memory quota.
     pub(super) async fn full_servers(&self) -> Vec<Server> {
-        const CHECKS: [&str; 2] = ["disk", Check::MEMORY];
+        const SPACE_CHECKS: [&str; 2] = ["disk", Check::MEMORY];
+
+        // Check this server, and ask the others.
         let health = &self.node.health;
         let is_full =
-            health.checks().iter().any(|check| CHECKS.iter().any(|name| check.fails(name)));
+            health.checks().iter().any(|check| SPACE_CHECKS.iter().any(|name| check.fails(name)));
         let mut servers = if is_full { vec![self.node.settings.me] } else { Vec::new() };
-        servers.extend(health.peers.alarms(&CHECKS).await);
+        servers.extend(health.peers.alarms(&SPACE_CHECKS).await);
 
-        // A member that is down cannot report its own alarm.
+        // A member that is down cannot report its own alarm, so compare the size of the data with
+        // the members' known quotas too.
         let engine = &self.node.router.engine;
         if let Some(member) = engine.capacity.full_member(engine.data_bytes())
             && !servers.contains(&member.server)
@@ -66,7 +75,8 @@ impl Session {
     }
 }
 
-/// A server as one client sees it.
+/// Everything that a call needs: the client's session, and the state that it shares with all
+/// clients and with the other calls on its connection.
 #[derive(Clone)]
 pub(crate) struct ServerContext {
     pub(crate) session: Session,
@@ -74,11 +84,13 @@ pub(crate) struct ServerContext {
     pub(crate) connection: Rc<ConnectionLimits>,
 }
 
-/// Limits what the pipelined calls of a connection hold if their responses are not read.
+/// Limits the memory that one connection can tie up. A client may send many calls without reading
+/// the responses, which would otherwise pile up in the server.
 pub(crate) struct ConnectionLimits {
-    /// For ranges and read-only transactions, until they are answered.
+    /// Each call that may return many pairs holds a permit from before it reads the store until its
+    /// response has been handed to the connection.
     pub(crate) ranges: Semaphore,
-    /// For all but small answers, until they have left the server.
+    /// Each response that is not small holds a permit until its last byte has left the server.
     pub(crate) senders: std::sync::Arc<Semaphore>,
 }
 
@@ -90,15 +102,16 @@ impl Deref for ServerContext {
     }
 }
 
-/// What all clients share.
+/// The state that all etcd clients of this server share.
 pub(crate) struct Shared {
+    /// The cluster ID in response headers: a hash of the cluster's name.
     pub(crate) cluster: u64,
     pub(crate) me: Server,
     /// The metrics of each known method.
     pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
-    /// Limits the calls that read the whole history.
+    /// Limits the number of snapshots and hashes in progress, which read the whole history.
     pub(crate) scans: Semaphore,
-    /// The size of the large requests that are being received.
+    /// The total size of the large requests that are being received.
     pub(crate) upload_bytes: Rc<Cell<usize>>,
     pub(crate) is_stopping: watch::Sender<bool>,
 }
@@ -106,12 +119,14 @@ pub(crate) struct Shared {
 impl Shared {
     /// Completes when the server has begun to shut down.
     pub(crate) async fn wait_for_shutdown(&self) {
-        // Cannot fail, because this holds the sender.
+        // Waiting fails only if the sender is dropped, and `self` owns the sender.
         let _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
     }
 }
 
 impl ServerContext {
+    /// Returns this server's replica of the store. Fails if the server has been removed from the
+    /// cluster, or runs the lab service.
     pub(crate) fn replica(&self) -> Result<&Replica<NodeMachine>, Status> {
         Ok(&self.session.node.router.store()?.replica)
     }
@@ -121,6 +136,8 @@ impl ServerContext {
         Ok(self.replica()?.with_log(|log| f(&log.machine.store.store)))
     }
 
+    /// Returns the `header` field for a response at this revision. It is always set; the `Option`
+    /// is the type that protobuf gives to a field that is itself a message.
     pub(crate) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
         let raft_term = self.replica().map_or(0, |replica| replica.raft().state().term);
         Some(ResponseHeader {
@@ -149,7 +166,8 @@ impl ServerContext {
         Ok(self.session.authorize(requirement).await?)
     }
 
-    /// Uses the credentials in a request's headers, if there are any.
+    /// Returns the context for one request. If its headers contain a token or a password, the
+    /// request runs with these credentials instead of the connection's identity.
     pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
         let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION))
         else {
@@ -161,12 +179,16 @@ impl ServerContext {
         }
     }
 
+    /// Executes any command of the store, such as a compaction, and waits for its result.
     pub(crate) async fn execute(&self, command: Command) -> Result<Answer, Status> {
         Ok(self.session.clone().execute(context(), command).await??)
     }
 
-    pub(crate) async fn perform(&self, operation: Operation) -> Result<Answer, Status> {
-        // Earlier versions do not know the second command, so it is used only where it is needed.
+    /// Executes a put, a deletion or a transaction, wrapped in the command that it needs.
+    pub(crate) async fn execute_operation(&self, operation: Operation) -> Result<Answer, Status> {
+        // `Command::Do` refuses a transaction that changes a key twice, but etcd allows a few of
+        // those. They need `Command::DoOverlapping`. Servers of earlier versions cannot decode that
+        // command, so it is not used for anything else.
         if operation.check() == Err(CommandError::ChangedTwice) {
             operation.check_like_etcd()?;
             return self.execute(Command::DoOverlapping(operation)).await;
@@ -174,7 +196,8 @@ impl ServerContext {
         self.execute(Command::Do(operation)).await
     }
 
-    pub(crate) async fn find(
+    /// Reads a key or a range, without writing to the Raft log.
+    pub(crate) async fn read_keys(
         &self,
         read: Read,
         consistency: Consistency,

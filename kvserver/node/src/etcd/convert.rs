@@ -149,6 +149,7 @@ fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status>
         RequestOp { request_put: Some(put), .. } => put.operation(),
         RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
         RequestOp { request_txn: Some(txn), .. } => transaction(txn, remaining).map(Operation::Txn),
+        // etcd answers an empty operation with "key not found", which is this error's text.
         _ => Err(CommandError::NothingToKeep.into()),
     }
 }

@@ -1,5 +1,12 @@
-//! Responses that contain pairs or events. They are encoded in chunks as the caller reads them, and
-//! share their keys and values with the store until then.
+//! Encodes the responses that can be very large: those with pairs, events or other long lists.
+//!
+//! Building such a response as one message would copy all its keys and values, and block the
+//! server's thread. So the small fields are encoded first, as an [`Outline`] with gaps for the
+//! pairs. [`Output`] then encodes the pairs by hand, one chunk at a time, as fast as the caller
+//! reads them. Until then, they share their memory with the store.
+//!
+//! Each response exists as protobuf for gRPC, and as JSON for the gateway. The [`Pacer`] makes long
+//! work take turns with other tasks, and counts the memory of results that have not been sent.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{self, EVENT_DELETE};
@@ -68,11 +75,13 @@ const PUT_PREV_KV: PairsField =
 const DELETE_PREV_KVS: PairsField =
     PairsField { number: 3, json_start: r#","prev_kvs":["#, json_end: "]" };
 
-/// Returns the encoded length of a field with content of this length, and a number below 16.
+/// Returns the encoded length of a field with `length` bytes of content: its tag, its length and
+/// its content. The tag takes one byte, because all field numbers here are below 16.
 fn field_length(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
 
+/// Writes the tag and the length of a field. Its content must follow.
 fn start_field(field: u8, length: usize, buffer: &mut Vec<u8>) {
     buffer.push(field << 3 | LENGTH_DELIMITED);
     encode_varint(length as u64, buffer);
@@ -152,8 +161,9 @@ fn write_json(value: &impl Serialize, buffer: &mut Vec<u8>) {
     serde_json::to_writer(buffer, value).expect("messages can be written as JSON");
 }
 
-/// Writes a message with a header, so that further fields can follow.
-fn open(is_json: bool, head: &(impl Message + Serialize), buffer: &mut Vec<u8>) {
+/// Writes the fields of `head`, and leaves the message open so that further fields can follow. In
+/// JSON, `head` must not be empty, because the next field starts with a comma.
+fn open_message(is_json: bool, head: &(impl Message + Serialize), buffer: &mut Vec<u8>) {
     if is_json {
         write_json(head, buffer);
         // Remove the closing brace.
@@ -190,20 +200,23 @@ impl Outline {
         match done {
             Done::Read(ReadResult { pairs, more, count }) => {
                 let count = count as i64;
-                open(is_json, &RangeResponse { header, kvs: Vec::new(), more, count }, tail);
+                let head = RangeResponse { header, kvs: Vec::new(), more, count };
+                open_message(is_json, &head, tail);
                 outline.add_pairs(RANGE_KVS, pairs);
             }
             Done::Put(old) => {
-                open(is_json, &PutResponse { header, prev_kv: None }, tail);
+                open_message(is_json, &PutResponse { header, prev_kv: None }, tail);
                 outline.add_pairs(PUT_PREV_KV, old.into_iter().collect());
             }
             Done::Delete(count, old) => {
                 let deleted = count as i64;
-                open(is_json, &DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() }, tail);
+                let head = DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() };
+                open_message(is_json, &head, tail);
                 outline.add_pairs(DELETE_PREV_KVS, old);
             }
             Done::Txn(succeeded, answers) => {
-                open(is_json, &TxnResponse { header, succeeded, responses: Vec::new() }, tail);
+                let head = TxnResponse { header, succeeded, responses: Vec::new() };
+                open_message(is_json, &head, tail);
                 outline.add_answers(answers);
             }
             Done::Settled => unreachable!("only operations have pairs"),
@@ -231,12 +244,13 @@ impl Outline {
         }
     }
 
-    /// Adds the answers to the operations of a transaction.
+    /// Adds the answers to the operations of a transaction, each as a nested outline.
     fn add_answers(&mut self, answers: Vec<Answer>) {
         let is_json = self.is_json;
         let count = answers.len();
         for (number, Answer { revision, done }) in (1..).zip(answers) {
-            // Here etcd's header contains only the revision, and for a transaction not even that.
+            // Outline the answer. In etcd, a nested header contains only the revision, and that of
+            // a nested transaction is empty.
             let (inner_field, name, revision) = match done {
                 Done::Read(_) => (field::RESPONSE_RANGE, "range", revision),
                 Done::Put(_) => (field::RESPONSE_PUT, "put", revision),
@@ -246,6 +260,7 @@ impl Outline {
             let header = ResponseHeader { revision, ..ResponseHeader::default() };
             let mut inner = Outline::new(is_json, done, Some(header));
 
+            // Start the `ResponseOp` that wraps the answer.
             let separator = if number == 1 { r#","responses":["# } else { "," };
             self.add_json(&[separator, r#"{"response_"#, name, r#"":"#]);
             if !is_json {
@@ -253,7 +268,8 @@ impl Outline {
                 start_field(inner_field, inner.length(), &mut self.tail);
             }
 
-            // What has been encoded so far comes before the first of the inner lists.
+            // Merge the nested outline into this one. If it has pairs, the bytes encoded so far
+            // must be sent before its first list.
             if let Some(PairList { before, .. }) = inner.lists.first_mut() {
                 self.lists_length += self.tail.len() + inner.lists_length;
                 before.splice(..0, take(&mut self.tail));
@@ -264,6 +280,7 @@ impl Outline {
         }
     }
 
+    /// Returns the length of the whole answer as protobuf.
     fn length(&self) -> usize {
         self.lists_length + self.tail.len()
     }
@@ -289,9 +306,12 @@ impl AsRef<[u8]> for Chunk {
     }
 }
 
-/// Waits for a caller, unless it is slow while other reads need the memory of unsent results.
-async fn unless_stalled<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> Result<T, Status> {
+/// Runs `waiting`, a future that depends on the caller reading its responses. Fails if it has taken
+/// [`STALL_TIMEOUT`] or longer while unsent results use up the memory that other reads need.
+async fn wait_for_caller<T>(pacer: &Pacer, waiting: impl Future<Output = T>) -> Result<T, Status> {
     let mut waiting = std::pin::pin!(waiting);
+
+    // Try without a timer first, because there is usually nothing to wait for.
     let mut result = futures::FutureExt::now_or_never(&mut waiting);
     while result.is_none() {
         result = tokio::time::timeout(STALL_TIMEOUT, &mut waiting).await.ok();
@@ -330,11 +350,11 @@ impl<'a, R: ResponseStream> Output<'a, R> {
     /// Sends what has been written.
     pub(crate) async fn flush(&mut self) -> Result<(), Status> {
         let bytes = take(&mut self.buffer).into();
-        unless_stalled(&self.ctx.replica()?.pacer, self.responses.send_bytes(bytes)).await?
+        wait_for_caller(&self.ctx.replica()?.pacer, self.responses.send_bytes(bytes)).await?
     }
 
     /// Sends the chunk if it is full, and lets other tasks run before the next one.
-    async fn make_room(&mut self) -> Result<(), Status> {
+    async fn flush_if_full(&mut self) -> Result<(), Status> {
         if self.buffer.len() >= CHUNK_BYTES {
             Box::pin(self.flush()).await?;
             self.ctx.replica()?.pacer.turn().await;
@@ -374,7 +394,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         let mut permit = None;
         if outline.length() > SMALL_RESPONSE_BYTES {
             let senders = self.ctx.connection.senders.clone();
-            permit = Box::pin(unless_stalled(pacer, senders.acquire_owned())).await?.ok();
+            permit = Box::pin(wait_for_caller(pacer, senders.acquire_owned())).await?.ok();
         }
 
         // Encode the pairs, and send each chunk when it is full.
@@ -382,7 +402,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         for PairList { before, field, pairs } in outline.lists {
             self.buffer.extend(before);
             for (index, pair) in pairs.into_iter().enumerate() {
-                self.make_room().await?;
+                self.flush_if_full().await?;
                 if is_json {
                     if index > 0 {
                         self.buffer.push(b',');
@@ -414,10 +434,10 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         let name = T::FIELD_NAME;
         let length: usize = items.iter().map(|item| field_length(item.protobuf().len())).sum();
         self.start_message(head.encoded_len() + length)?;
-        open(R::IS_JSON, head, &mut self.buffer);
+        open_message(R::IS_JSON, head, &mut self.buffer);
 
         for (index, item) in items.iter().enumerate() {
-            self.make_room().await?;
+            self.flush_if_full().await?;
             if R::IS_JSON {
                 let separator = if index == 0 { &format!(r#","{name}":["#) } else { "," };
                 self.buffer.extend(separator.bytes());
@@ -448,7 +468,7 @@ impl<'a, R: ResponseStream> Output<'a, R> {
             encode_event(event, with_previous, &mut common);
         }
         for id in ids {
-            self.make_room().await?;
+            self.flush_if_full().await?;
             self.start_message(common.len() + int64::encoded_len(WATCH_ID, id))?;
             self.buffer.extend_from_slice(&common);
             int64::encode(WATCH_ID, id, &mut self.buffer);
@@ -464,15 +484,15 @@ impl<'a, R: ResponseStream> Output<'a, R> {
         length: usize,
         with_previous: bool,
     ) -> Result<(), Status> {
-        self.make_room().await?;
+        self.flush_if_full().await?;
         self.start_message(head.encoded_len() + length)?;
         if R::IS_JSON {
             self.buffer.extend_from_slice(br#"{"result":"#);
         }
-        open(R::IS_JSON, head, &mut self.buffer);
+        open_message(R::IS_JSON, head, &mut self.buffer);
 
         for (index, event) in events.iter().enumerate() {
-            self.make_room().await?;
+            self.flush_if_full().await?;
             let buffer = &mut self.buffer;
             if R::IS_JSON {
                 buffer.extend(if index == 0 { r#","events":["# } else { "," }.bytes());

@@ -1,4 +1,5 @@
-//! gRPC's messages in a body. Each has a prefix of five bytes: a compression flag and the length.
+//! Splits the body of a gRPC request into messages, and joins response messages into a body. Each
+//! message has a prefix of five bytes: a compression flag, and its length in big-endian order.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::RequestStream;
@@ -28,12 +29,15 @@ pub(super) struct Body<'a> {
     ctx: &'a ServerContext,
     stream: RecvStream,
     buffer: BytesMut,
+    /// The memory that is reserved for a large message while it arrives.
     upload: Option<Upload<'a>>,
-    /// What remains of a refused message. It is read first, because h2 closes a connection that
-    /// sends much data on streams that have ended.
+    /// The bytes still to come of a message that was refused for lack of memory. They are discarded
+    /// before the error is returned, because h2 closes a connection that sends much data on streams
+    /// that have ended.
     refused_bytes: usize,
     /// Whether messages may be compressed.
     is_gzip: bool,
+    /// Whether the method is `Txn`, whose fields are counted before they are decoded.
     is_txn: bool,
 }
 
@@ -103,8 +107,11 @@ impl<'a> Body<'a> {
     }
 }
 
-/// Counts the fields of a transaction (at an even depth) or of an operation, with those of nested
-/// transactions. A field of two bytes takes hundreds once it is decoded.
+/// Counts the fields in an encoded transaction, including nested ones, without decoding it. A field
+/// of two bytes takes hundreds once it is decoded, so their number must be limited first.
+///
+/// Transactions and their operations alternate: `message` is a transaction if `depth` is even, and
+/// an operation if it is odd.
 fn count_fields(mut message: &[u8], depth: u32) -> usize {
     /// The decoder rejects anything deeper.
     const MAX_DEPTH: u32 = 100;
@@ -159,7 +166,8 @@ fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
 }
 
 impl Body<'_> {
-    /// Returns the next message without decoding it, so that this is compiled only once.
+    /// Returns the next message without decoding it, or `None` at the end of the body. Unlike
+    /// `next`, this is not generic, so it is not compiled again for each type of message.
     async fn next_encoded(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             if let Some(message) = self.take_message()? {
@@ -170,6 +178,7 @@ impl Body<'_> {
                 return Ok(Some(message));
             }
 
+            // The message is incomplete. Wait for the next chunk, and let the caller send more.
             let chunk = match receive(self.upload.as_ref(), self.stream.data()).await? {
                 Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
                 None if self.buffer.is_empty() && self.refused_bytes == 0 => return Ok(None),
@@ -180,6 +189,7 @@ impl Body<'_> {
                 .release_capacity(chunk.len())
                 .map_err(|_| Status::disconnected())?;
 
+            // Discard the chunk if it belongs to a refused message, and otherwise buffer it.
             if self.refused_bytes > chunk.len() {
                 self.refused_bytes -= chunk.len();
             } else if self.refused_bytes > 0 {

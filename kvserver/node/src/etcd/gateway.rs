@@ -1,5 +1,6 @@
-//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming
-//! methods return one response per line.
+//! Serves etcd's methods as JSON over HTTP, like etcd's own gateway: for example `POST
+//! /v3/kv/range`. Streaming methods return one response per line. GET requests are for the version,
+//! health checks and metrics.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::encoded::off_thread;
@@ -116,6 +117,7 @@ async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Bo
     }
 }
 
+/// Handles one HTTP request, which may have arrived over HTTP/1.1 or HTTP/2.
 pub(crate) async fn handle<B>(ctx: ServerContext, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body,
@@ -190,7 +192,8 @@ where
 /// Sends the responses as they are produced, one per line if the method streams. The first response
 /// determines the HTTP status, so the headers are delayed until it arrives.
 async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Response<Body> {
-    // etcd reports an undecodable request before the method starts to stream.
+    // Choose the code for an undecodable request to a streaming method, as etcd does. `Observe` has
+    // a single request, which etcd decodes before the stream starts.
     let decode_error_code =
         if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
 
@@ -205,7 +208,8 @@ async fn respond(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respon
         }
     });
 
-    // Until the response starts, the connection drops the call when the caller disconnects.
+    // Run the call here until its first response, so that it is dropped if the caller disconnects.
+    // If it has more to send, it continues as a separate task.
     let (first, is_complete) = tokio::select! {
         biased;
         () = &mut work => (receiver.next().await, true),
@@ -298,6 +302,7 @@ impl ResponseStream for JsonStream {
     }
 
     async fn disconnected(&mut self) {
+        // A unary call is dropped with its connection. A stream has to poll its channel.
         if !self.is_streaming {
             return std::future::pending().await;
         }

@@ -37,8 +37,9 @@ use std::pin::pin;
 /// The flow-control window for data from the caller.
 const WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
-/// h2 charges up to 256 bytes for each unread frame, and closes a connection that exceeds its
-/// budget. This one lets a caller fill the window with the smallest messages, one per frame.
+/// The limit for h2's bookkeeping of unread frames. h2 charges up to 256 bytes for each, and closes
+/// a connection that exceeds the limit. This value lets a caller fill the whole window with empty
+/// messages, one per frame.
 const FRAME_BUDGET: usize = CONNECTION_WINDOW_BYTES as usize / PREFIX_BYTES * 256;
 /// The maximum size of a request's headers. h2's default is 16 MiB.
 const MAX_HEADER_BYTES: u32 = 256 << 10;
@@ -53,7 +54,7 @@ const MAX_CANCELLED_STREAMS: usize = 10_000;
 /// sending heartbeats.
 const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 
-// A name that is passed as text would be parsed for every call.
+// Header names and values are constants, because text would be parsed again for every call.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const STATUS_OK: HeaderValue = HeaderValue::from_static("0");
@@ -207,6 +208,7 @@ impl Reply {
         let _ = self.respond.send_response(response, true);
     }
 
+    /// Ends the call with its gRPC status.
     fn end(&mut self, result: Result<(), Status>) -> Result<(), h2::Error> {
         let mut trailers = HeaderMap::with_capacity(2);
         match result {

@@ -1,4 +1,5 @@
-//! Reads, writes and transactions.
+//! etcd's KV service: reads, writes, transactions and compaction. Each method converts its request
+//! to an operation of the store, executes it, and converts the answer back.
 
 use crate::access::session::has_ranges;
 use crate::etcd::context::ServerContext;
@@ -25,8 +26,10 @@ fn is_serializable(txn: &TxnRequest) -> bool {
 }
 
 impl ServerContext {
-    /// Runs `work` until the caller gives up, and sends its answer. A connection's scans queue up
-    /// behind those whose answers have not been sent.
+    /// Runs `work`, unless the caller disconnects first, and sends its answer.
+    ///
+    /// `is_scan` says whether the answer may have many pairs. A connection may have only a limited
+    /// number of such calls in progress, so further ones wait until earlier answers have been sent.
     async fn respond(
         &self,
         is_scan: bool,
@@ -45,11 +48,11 @@ impl ServerContext {
     ) -> Result<(), Status> {
         let consistency = if range.serializable { Consistency::Stale } else { Consistency::Strong };
         let is_scan = !range.range_end.is_empty();
-        self.respond(is_scan, pin!(self.find(read(range)?, consistency)), responses).await
+        self.respond(is_scan, pin!(self.read_keys(read(range)?, consistency)), responses).await
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
-        let answer = match self.perform(put.operation()?).await {
+        let answer = match self.execute_operation(put.operation()?).await {
             // If both the key and the lease are missing, etcd reports the missing key inside a
             // transaction, and the missing lease otherwise.
             Err(error)
@@ -71,7 +74,8 @@ impl ServerContext {
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
         let operation = delete.operation()?;
-        self.respond(has_ranges(&operation), pin!(self.perform(operation)), responses).await
+        self.respond(has_ranges(&operation), pin!(self.execute_operation(operation)), responses)
+            .await
     }
 
     pub(crate) async fn transact(
@@ -81,11 +85,14 @@ impl ServerContext {
     ) -> Result<(), Status> {
         let operation = txn.operation()?;
         if operation.only_reads() && is_serializable(txn) {
-            return self.respond(true, Box::pin(self.read_locally(operation)), responses).await;
+            let is_scan = true;
+            return self.respond(is_scan, Box::pin(self.read_locally(operation)), responses).await;
         }
-        self.respond(has_ranges(&operation), pin!(self.perform(operation)), responses).await
+        self.respond(has_ranges(&operation), pin!(self.execute_operation(operation)), responses)
+            .await
     }
 
+    /// Executes a read-only transaction on this server's copy of the store, which may be stale.
     async fn read_locally(&self, operation: Operation) -> Result<Answer, Status> {
         operation.check()?;
         self.authorize(Requirement::Operation(&operation)).await?;

@@ -1,4 +1,5 @@
-//! Leases.
+//! etcd's Lease service. A lease has a time to live (TTL). Unless a client renews it in time, it
+//! expires, and the keys that are attached to it are deleted. Lease ID 0 means that none is given.
 
 #![allow(non_snake_case, reason = "field names follow the protocol")]
 
@@ -41,6 +42,7 @@ impl ServerContext {
     ) -> Result<(LeaseId, i64), Status> {
         let seconds = seconds.max(MIN_TTL_SECONDS);
         loop {
+            // Use the given ID, or draw a positive one. Draw again if that one is taken.
             let id = if lease == 0 {
                 (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1)
             } else {
@@ -74,6 +76,7 @@ impl ServerContext {
         Ok(LeaseRevokeResponse { header: self.header(answer.revision) })
     }
 
+    /// Sends a lease's remaining and granted TTL, and its keys if they are requested.
     pub(crate) async fn time_to_live(
         &self,
         request: &LeaseTimeToLiveRequest,
@@ -93,9 +96,12 @@ impl ServerContext {
         Output::new(self, responses).list(&head, keys).await
     }
 
+    /// Returns the keys that are attached to a lease.
     async fn attached_keys(&self, lease: LeaseId) -> Result<Vec<AttachedKey>, Status> {
         // This server may lag behind the leader.
         self.catch_up().await?;
+
+        // If there are many keys, wait until the server has memory for another large result.
         let server = self.session.node.router.store()?;
         let count = || server.with_store(|store| store.key_count_of(lease));
         let mut permit = None;

@@ -1,6 +1,9 @@
 //! Locks and elections. Both use keys of the form `NAME/LEASE`: the oldest key under a name
 //! identifies the holder.
 //!
+//! The keys under a name form a queue, ordered by the revision at which they were created. An
+//! election is a lock whose key also has a value; its "leader" is the holder, not Raft's leader.
+//!
 //! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision
 //! confirmed by a majority. A key is deleted along with its lease, so a holder that disappears
 //! loses the lock.
@@ -88,7 +91,7 @@ impl Drop for QueuePosition {
             let removal = self.delete_operation();
             tokio::task::spawn_local(async move {
                 // If there is no leader, the key will be deleted when the lease expires.
-                let _ = ctx.perform(removal).await;
+                let _ = ctx.execute_operation(removal).await;
             });
         }
     }
@@ -100,7 +103,7 @@ impl ServerContext {
         let is_descending = false;
         let order = Some((Field::Created, is_descending));
         let read = Read { order, limit: Some(1), ..Read::of(queue_keys(name)) };
-        let answer = self.find(read, Consistency::Strong).await?;
+        let answer = self.read_keys(read, Consistency::Strong).await?;
         Ok((answer.revision, first_pair(answer)))
     }
 
@@ -130,7 +133,7 @@ impl ServerContext {
             failure: vec![Operation::Read(Read::of(Keys::One((&key).into())))],
         };
 
-        let answer = self.perform(Operation::Txn(txn)).await?;
+        let answer = self.execute_operation(Operation::Txn(txn)).await?;
         let revision = answer.revision;
         let Done::Txn(is_new, answers) = answer.done else { return Err(expired_error()) };
         let existing = answers.into_iter().next().and_then(first_pair);
@@ -162,11 +165,11 @@ impl ServerContext {
                 // The result does not matter, because the next read shows the current holder.
                 _ = watcher.events(replica) => {}
                 () = self.wait_for_shutdown() => {
-                    // The key must be gone before the client joins the queue again through another
-                    // server.
+                    // Leave the queue now, and not in the background: the key must be gone before
+                    // the client joins the queue again through another server.
                     if position.delete_on_drop {
                         position.delete_on_drop = false;
-                        self.perform(position.delete_operation()).await?;
+                        self.execute_operation(position.delete_operation()).await?;
                     }
                     return Err(NodeError::Stopping.into());
                 }
@@ -182,10 +185,11 @@ impl ServerContext {
     }
 
     pub(crate) async fn unlock(&self, request: &UnlockRequest) -> Result<UnlockResponse, Status> {
-        let answer = self.perform(delete(&request.key)).await?;
+        let answer = self.execute_operation(delete(&request.key)).await?;
         Ok(UnlockResponse { header: self.header(answer.revision) })
     }
 
+    /// Joins an election with a value, and waits until the caller is its leader.
     pub(crate) async fn campaign(
         &self,
         campaign: &CampaignRequest,
@@ -220,7 +224,7 @@ impl ServerContext {
             Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
-        let answer = self.perform(Operation::Txn(txn)).await?;
+        let answer = self.execute_operation(Operation::Txn(txn)).await?;
         if matches!(answer.done, Done::Txn(true, _)) {
             Ok(answer.revision)
         } else {
@@ -228,6 +232,7 @@ impl ServerContext {
         }
     }
 
+    /// Lets the leader of an election change its value.
     pub(crate) async fn proclaim(
         &self,
         request: &ProclaimRequest,
@@ -238,11 +243,12 @@ impl ServerContext {
         })
     }
 
+    /// Gives up the leadership of an election, unless it has already been lost.
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
         let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
-        let answer = self.perform(Operation::Txn(txn)).await?;
+        let answer = self.execute_operation(Operation::Txn(txn)).await?;
         Ok(ResignResponse { header: self.header(answer.revision) })
     }
 

@@ -1,7 +1,8 @@
-//! etcd's Cluster service.
+//! etcd's Cluster service: lists, adds, updates, removes and promotes members.
 //!
 //! A server's number is its member ID: s3 has ID 3. A member that has been added but not started
-//! exists only as an [announcement](crate::membership::announcements).
+//! exists only as an [announcement](crate::membership::announcements): an entry in the replicated
+//! state with its future ID and URLs. *Running* members are those in Raft's configuration.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::messages::{
@@ -95,6 +96,7 @@ impl ServerContext {
         Ok((self.node_status().await.members, Announcements::read(self.replica()?)))
     }
 
+    /// Applies `change` to the announcements and replicates the result, with the client's rights.
     async fn update_announcements<T>(
         &self,
         change: impl Fn(&mut Announcements) -> Result<T, Status>,
@@ -103,6 +105,7 @@ impl ServerContext {
         Announcements::update(self.replica()?, execute, change).await
     }
 
+    /// Announces a new member. It enters Raft's configuration only when it starts and asks to join.
     pub(crate) async fn add_member(
         &self,
         request: &MemberAddRequest,
@@ -122,6 +125,7 @@ impl ServerContext {
         Ok(MemberAddResponse { header, member: Some(unstarted_member((server, added))), members })
     }
 
+    /// Announces new peer URLs for a member.
     pub(crate) async fn update_member(
         &self,
         request: &MemberUpdateRequest,
@@ -162,8 +166,8 @@ impl ServerContext {
         }
 
         if server == self.me {
-            // Listed first, because a removed server no longer receives the log, and would wait for
-            // it in vain.
+            // List the members before leaving, because a removed server no longer receives the log,
+            // and could not catch up afterwards.
             let mut response =
                 self.list_members(&MemberListRequest { linearizable: false }).await?;
             response.members.retain(|member| member.ID != request.ID);
@@ -199,6 +203,8 @@ impl ServerContext {
             None => return Err(not_found()),
         }
 
+        // The member is a running learner. Asking to add it again makes it a voter if it has caught
+        // up.
         match self.session.clone().join(context(), server, None, None).await {
             Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync_error()),
             result => result?,

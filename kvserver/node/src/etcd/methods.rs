@@ -1,4 +1,8 @@
-//! Dispatches calls to their methods.
+//! Routes each call to the handler of its method, whether it has arrived as gRPC or as JSON.
+//!
+//! `handle_call` records the metrics, `dispatch_with_limits` ends the call at its deadline or when
+//! a stream must move to another server, and `dispatch` selects the handler by the method's name.
+//! `ROUTES` maps the paths of the JSON gateway to these names.
 
 use crate::access::audit;
 use crate::etcd::context::ServerContext;
@@ -65,6 +69,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Records the end of a call when it is dropped, which may happen before the call returns.
 struct CallMetricsGuard<'a> {
     metrics: &'a MethodMetrics,
+    /// The error to record; `None` for success. It is `Canceled` until the call returns.
     code: Option<Code>,
 }
 
@@ -140,7 +145,8 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
         }
     };
 
-    // This needs no waker: it is polled before the stream sends or handles anything.
+    // End the stream if the caller loses its identity. The check needs no waker, because it is
+    // polled whenever the stream wakes up, before the stream sends or handles anything.
     let has_changed = ctx.session.watch_identity();
     let identity_change = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
 
@@ -196,8 +202,8 @@ fn requirement(
     }
 }
 
-/// Describes the administrative methods that have no native call, which would record them in the
-/// audit log.
+/// Returns the audit log's description of an administrative method that only etcd's protocol has.
+/// The other methods use a call of the native protocol, which is recorded there.
 fn audited_action(method: &str) -> Option<&'static str> {
     match method {
         "Snapshot" => Some("back up the store"),

@@ -1,6 +1,6 @@
 //! Limits the memory of large requests that have not arrived in full, across all connections.
 //!
-//! Decision: a request without space is discarded and refused. Rejected: making it wait, because
+//! Decision: a request that does not fit is read and refused. Rejected: making it wait, because
 //! its data would fill the HTTP/2 window that the admitted requests on its connection need.
 
 use crate::etcd::context::ServerContext;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 /// Requests up to this size are always admitted.
 pub(super) const SMALL_REQUEST_BYTES: usize = 64 << 10;
 
-/// The memory for one large request.
+/// The memory that is reserved for one large request. Dropping it frees the reservation.
 pub(super) struct Upload<'a> {
     ctx: &'a ServerContext,
     _slot: RequestSlot,
@@ -24,14 +24,16 @@ impl ServerContext {
         self.session.node.router.engine.capacity.queue_bytes as usize
     }
 
-    /// Returns `None` if other requests have used up the memory.
+    /// Reserves memory for a request of `length` bytes. Returns `None` if other requests have used
+    /// it up.
     pub(super) fn admit_upload(&self, length: usize) -> Option<Upload<'_>> {
         let slot = RequestSlot::reserve(&self.upload_bytes, length, self.max_upload_bytes())?;
         Some(Upload { ctx: self, _slot: slot })
     }
 }
 
-/// Waits for more of a request, unless its caller stalls while others need its memory.
+/// Waits for `data`, the next piece of a request. A large request, which has an `upload`, fails if
+/// its caller sends nothing for [`STALL_TIMEOUT`] while the memory for uploads is used up.
 pub(super) async fn receive<T>(
     upload: Option<&Upload<'_>>,
     data: impl Future<Output = T>,

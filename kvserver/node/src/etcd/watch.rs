@@ -1,4 +1,5 @@
-//! Watches. Many watches can share a stream, and each one advances at its own pace.
+//! etcd's Watch service, which sends clients the changes to their keys. Many watches can share a
+//! gRPC stream, and each one advances at its own pace.
 //!
 //! ```text
 //! watch 0       ─┐
@@ -6,8 +7,9 @@
 //! requests      ─┘
 //! ```
 //!
-//! Identical watches at the same revision form a group, which reads and queues each event once for
-//! all of them.
+//! Identical watches at the same revision form a *group*, whose task reads and queues each event
+//! once for all of them. The stream's queue is limited in bytes by a semaphore, whose permits are
+//! called *room*. A *fragment* is a response that has only some of the events of a revision.
 //!
 //! Invariants:
 //! - A watch reads the store's history only when its response can be queued, so a slow caller holds
@@ -62,6 +64,7 @@ const NO_WATCH: i64 = -1;
 const NO_PUT: i32 = 0;
 const NO_DELETE: i32 = 1;
 
+/// A response that waits in a stream's queue. `head` has all its fields except the events.
 #[derive(Default)]
 struct QueuedResponse {
     head: WatchResponse,
@@ -69,6 +72,7 @@ struct QueuedResponse {
     /// The watches that each receive a copy.
     ids: Vec<i64>,
     accepts_fragments: bool,
+    /// Whether each event includes the key's previous pair.
     with_previous: bool,
     _room: Option<Room>,
 }
@@ -243,6 +247,7 @@ impl QueuedResponse {
 }
 
 impl Stream<'_> {
+    /// Queues a response that has no events.
     async fn send(&self, head: WatchResponse) {
         let response = QueuedResponse { ids: vec![head.watch_id], head, ..Default::default() };
         // If sending fails, the stream is about to end.
@@ -280,13 +285,17 @@ impl Stream<'_> {
 
     /// Returns the revision up to which all watches have sent their events.
     async fn last_sent_revision(&self) -> Result<Revision, Status> {
+        // Prepare a question for each watch's group. The iterator sends it only when it is
+        // advanced.
         let mut revisions = self.watches.values().map(|Watch { group, .. }| {
             let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
             let _ = group.requests.send(Request::Progress(requester));
             receiver
         });
-        // Waking all groups at once would put Raft at the end of a long queue.
+
+        // Ask in batches, because waking all groups at once would make Raft's task wait behind
+        // them. Groups that have ended do not answer.
         let mut last = Revision::MAX;
         while revisions.len() > 0 {
             let batch = join_all(revisions.by_ref().take(FIRST_STEP)).await;
@@ -306,6 +315,8 @@ impl Stream<'_> {
 
         let mut header = self.ctx.current_header();
         let last_revision = header.as_ref().map_or(0, |header| header.revision);
+
+        // An empty key stands for the lowest possible key, as in etcd.
         let start_key = if create.key.is_empty() { &[0][..] } else { &create.key };
         let end = &create.range_end[..];
         let keys = convert::keys(start_key, end);
@@ -358,6 +369,7 @@ impl Stream<'_> {
         })
         .await;
 
+        // Clear the fields in which the watches of a group may differ, and find a group.
         let from =
             if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
@@ -386,6 +398,8 @@ impl Stream<'_> {
         caller: Caller,
         from: Revision,
     ) -> Rc<Group> {
+        // Ask the newest group with the same caller and request. It accepts the watch only if it is
+        // about to send revision `from`.
         let group_key = [labrpc::encode(&caller), create.encode_to_vec()].concat();
         if let Some(group) = self.groups.get(&group_key) {
             let (ack, response) = oneshot::channel();
@@ -396,7 +410,7 @@ impl Stream<'_> {
             }
         }
 
-        // A set keeps finished tasks until they are collected.
+        // Otherwise start a new group. Collect finished tasks first, which the set would keep.
         while self.tasks.try_join_next().is_some() {}
 
         let ids = Rc::new(RefCell::new([id].into()));
@@ -416,6 +430,7 @@ impl Stream<'_> {
         group
     }
 
+    /// Removes a watch from its group, and stops the group's task if it was the last one.
     fn leave(&mut self, group: &Rc<Group>, id: i64) {
         let mut ids = group.ids.borrow_mut();
         ids.remove(&id);
@@ -435,6 +450,14 @@ fn denial_reason(error: impl Into<Status>) -> String {
     format!("rpc error: code = {code:?} desc = {text}")
 }
 
+/// What a group has found in the store's history.
+enum Batch {
+    /// No event for its keys.
+    Empty,
+    /// Events, which have been queued unless the watch's filters exclude them.
+    Handled,
+}
+
 /// The task of a group.
 struct RunningGroup {
     ctx: ServerContext,
@@ -445,6 +468,7 @@ struct RunningGroup {
 }
 
 impl RunningGroup {
+    /// Forwards events, answers the stream's requests, and sends progress notifications while idle.
     async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<Request>) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
@@ -454,8 +478,8 @@ impl RunningGroup {
             tokio::select! {
                 () = watcher.changed() => {
                     match self.forward(&mut watcher, &replica).await {
-                        Ok(true) => {}
-                        Ok(false) => continue,
+                        Ok(Batch::Handled) => {}
+                        Ok(Batch::Empty) => continue,
                         Err(error) => return self.end(error).await,
                     }
                     if self.create.progress_notify {
@@ -483,6 +507,7 @@ impl RunningGroup {
         }
     }
 
+    /// Queues a response for all watches in the group.
     async fn queue(&self, response: QueuedResponse) {
         // This fails if the stream is about to end.
         let Ok(slot) = self.responses.reserve().await else { return };
@@ -490,17 +515,20 @@ impl RunningGroup {
         slot.send(QueuedResponse { ids: self.ids.borrow().iter().copied().collect(), ..response });
     }
 
-    /// Queues the next batch of events as soon as there is room. Returns false if it was empty.
+    /// Reads the next batch of events as soon as there is room, and queues it.
     async fn forward(
         &self,
         watcher: &mut Watcher,
         replica: &Replica<NodeMachine>,
-    ) -> Result<bool, WatchError> {
+    ) -> Result<Batch, WatchError> {
         let _behind = Counted::new(&metrics(&self.ctx).slow_watchers, self.ids.borrow().len());
         let room = self.room.clone().acquire_many_owned(BATCH_BYTES as u32).await;
         let mut room = room.expect("the semaphore is never closed");
         let mut events = watcher.read(replica).await?;
-        let has_events = !events.is_empty();
+        if events.is_empty() {
+            return Ok(Batch::Empty);
+        }
+
         if !self.create.filters.is_empty() {
             events.retain(|event| match event {
                 Event::Put(..) => !self.create.filters.contains(&NO_PUT),
@@ -508,7 +536,7 @@ impl RunningGroup {
             });
         }
         if events.is_empty() {
-            return Ok(has_events);
+            return Ok(Batch::Handled);
         }
 
         // Estimate the batch's size from its first events, and give back the room it does not need.
@@ -527,9 +555,10 @@ impl RunningGroup {
             with_previous: self.create.prev_kv,
         })
         .await;
-        Ok(true)
+        Ok(Batch::Handled)
     }
 
+    /// Tells the caller that the group's watches are cancelled, and why.
     async fn end(&self, error: WatchError) {
         let compact_revision = match error {
             WatchError::Store(CommandError::Compacted(oldest)) => oldest,

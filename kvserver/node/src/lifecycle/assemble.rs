@@ -1,4 +1,9 @@
 //! Creates a server's components from the bottom up, and starts their background tasks.
+//!
+//! Each component uses only those created before it: `Admission` (which servers may connect),
+//! `Engine` (Raft, its log and the service), `Peers` (connections to other servers), `Router`
+//! (client requests), the administrative components, and finally the `Acceptor` for incoming
+//! connections.
 
 use crate::access::session::Sessions;
 use crate::api::control_service::ApplicantService;
@@ -71,6 +76,7 @@ pub(super) fn assemble(
         metrics: meter.metrics.clone(),
     };
 
+    // If the log was replayed at startup, Raft starts from a snapshot that has no file yet.
     let fileless_snapshot =
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let next_snapshot = NextSnapshot::new(wal.snapshots(), snapshot);
@@ -169,8 +175,8 @@ fn open_admission(
         && address_book.stage() == Stage::Checking
         && !address_book.new_servers.is_empty()
     {
-        // This is how an operator introduces the current members to a server that knows none of
-        // them.
+        // A restarted server that knows none of the current members would refuse their
+        // certificates. An operator introduces them by listing them in its settings.
         roster.report(last_index, address_book.new_servers.clone());
     }
 
@@ -234,8 +240,8 @@ fn start_backend(
                 store.trace_requests();
             }
 
-            // Use the newer calls only if the leader's handshake, which precedes its messages, had
-            // a disk history: a version that sends one also knows these calls.
+            // Tell the replica how to recognize a leader of an earlier version, which lacks the
+            // newer calls: its handshake, which precedes its messages, has no disk history.
             let disks = dialer.admission.disks.clone();
             store.replica.set_version_check(move |leader| !disks.reports_history(leader));
             Backend::Store(store)
@@ -243,6 +249,7 @@ fn start_backend(
     })
 }
 
+/// Creates the acceptor, with a handler for each purpose that a connection can have.
 fn build_acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor) -> Acceptor {
     let engine = &node.router.engine;
     let admission = &node.admission;
@@ -290,6 +297,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     let engine = &router.engine;
     let address_book = &admission.address_book;
 
+    // Become a member.
     match address_book.stage() {
         Stage::New => host
             .spawn(Box::pin(Bootstrap { settings: settings.clone(), peers: peers.clone() }.run())),
@@ -303,11 +311,15 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     if let Some(size) = settings.size {
         host.spawn(Box::pin(members.clone().replace_absent_members(size)));
     }
+
+    // Keep the store's history within its limits.
     host.spawn(Box::pin(router.clone().free_memory()));
     host.spawn(Box::pin(router.clone().compact_deletions()));
     if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
         host.spawn(Box::pin(router.clone().enforce_retention(settings.clone())));
     }
+
+    // Follow a migration to the store, or the replacement of the certificate authority.
     if address_book.service == Service::Lab {
         host.spawn(Box::pin(migration.clone().watch()));
     } else if admission.tls.is_some() {
@@ -317,6 +329,7 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
         host.spawn(Box::pin(peers.clone().report_progress(engine.wal.clone())));
     }
 
+    // Monitor the server, exchange news with the others, and clean up.
     host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
     host.spawn(Box::pin(members.clone().watch_space()));
     host.spawn(Box::pin(router.clone().watch_quotas()));

@@ -61,6 +61,8 @@ pub(super) async fn open(
     let has_cluster = stored_cluster
         .as_ref()
         .is_some_and(|cluster| !(is_unused && awaits_join(cluster, settings)));
+
+    // `initial` is set only if the cluster is learned or created right here.
     let initial = if has_cluster {
         None
     } else if !settings.join.is_empty() {

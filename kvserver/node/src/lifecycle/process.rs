@@ -33,7 +33,9 @@ use std::sync::Arc;
 pub struct Process {
     settings: Settings,
     metrics: Arc<Metrics>,
+    /// Whether `open` has been called before.
     has_opened: bool,
+    /// What the server has asked its next start to do differently.
     next_start: Option<NextStart>,
     /// The service that the other servers run.
     peer_service: Option<Service>,
@@ -93,7 +95,8 @@ impl Process {
 
         loop {
             match open(&self.settings, dir, self.metrics.clone(), self.peer_service).await {
-                // The server that created a cluster from the same backup is no longer available.
+                // This server was to join the cluster that another one created from the same
+                // backup, but that has failed. Open the directory again without joining.
                 Err(StartError::Join(error)) if has_backup().unwrap_or(false) => {
                     tracing::warn!("{error}");
                     self.settings.join.clear();

@@ -1,4 +1,5 @@
-//! Logs leader changes and counts elections.
+//! Follows Raft's state to log leader changes and count elections. It also tells the meter whether
+//! this server leads, and the address book whether it has been removed.
 
 use crate::peers::address_book::AddressBook;
 use crate::requests::engine::Engine;
@@ -13,7 +14,8 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
     let mut candidate_term = 0;
 
     loop {
-        let moved = engine.raft().moved();
+        // Subscribe before reading the state, so that no change is missed.
+        let state_changed = engine.raft().moved();
         let state = engine.raft().state();
         let is_leader = state.role == Role::Leader;
         let current = (state.term, is_leader, state.leader_id);
@@ -21,6 +23,7 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
         meter.is_leader.set(is_leader);
         address_book.update_removed(engine.raft());
 
+        // Count each election of this server, and each new leader, once.
         if state.role == Role::Candidate && candidate_term < state.term {
             candidate_term = state.term;
             meter.metrics.elections.inc();
@@ -39,6 +42,6 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
             last_logged = Some(current);
         }
 
-        moved.await;
+        state_changed.await;
     }
 }

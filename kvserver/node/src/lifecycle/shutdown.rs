@@ -17,10 +17,12 @@ const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// long to be refused.
 const REFUSAL_PERIOD: Duration = Duration::from_millis(50);
 
+/// Turns clients away, and waits until the running requests are answered or the time is up.
 pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {
     let start = Instant::now();
     let _ = timeout_at(start + ETCD_TIMEOUT, listeners.drain_clients()).await;
 
+    // Refuse new requests to the store, and wait for the pending ones.
     let Backend::Store(store) = &engine.backend else { return };
     store.is_stopping.set(true);
     loop {

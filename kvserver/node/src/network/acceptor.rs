@@ -1,6 +1,10 @@
 //! Accepts connections from other servers and from programs. The handshake identifies the caller
 //! and the requested service, which then handles the connection.
 //!
+//! The caller sends a *hello* with its ID, the cluster that it expects, and the *purpose* of the
+//! connection, such as Raft or client requests. The server replies with a *welcome* or a refusal.
+//! Both may end with an *extension*: bytes that earlier versions ignore, for example credentials.
+//!
 //! Invariants
 //! - A client that does not start with a handshake gets no response.
 //! - A caller that expects a different cluster or server is refused with an explanation.
@@ -94,13 +98,15 @@ fn is_raft(hello: &Hello) -> bool {
 }
 
 impl Acceptor {
-    /// Returns the reason for refusing this caller, if there is one.
+    /// Compares a hello with this server's cluster, ID and membership. Returns the reason for
+    /// refusing the caller, if there is one.
     fn refusal_reason(&self, hello: &Hello) -> Option<String> {
         let cluster = &self.cluster;
         let me = &self.me;
         let address_book = &self.admission.address_book;
 
-        // On its first request, a caller knows only the cluster name from its settings.
+        // Check the cluster. A recovered or restored cluster has a longer internal name than the
+        // one in the settings, and on its first request a caller knows only the latter.
         let is_first_contact = hello.purpose == Purpose::Control
             || (hello.purpose == Purpose::Node && hello.from.server().is_none());
         let is_this_cluster = |expected: &String| {
@@ -129,6 +135,8 @@ impl Acceptor {
             ));
         }
 
+        // Check that the caller may use this purpose now. The first arms are for other servers, and
+        // the last three for clients.
         match hello.from {
             Node::Server(server) if server == *me => Some(format!(
                 "the caller has the same ID as this server ({me}); give every server a unique ID"
@@ -175,8 +183,8 @@ impl Acceptor {
         }
     }
 
-    /// Whether the decision may change soon: the cluster may have just been created or have just
-    /// added the caller, or this server has just started.
+    /// Whether a refusal of this server's hello could soon be outdated: the cluster may have just
+    /// been created or have just added the caller, or this server has just started.
     fn decision_may_change(&self, hello: &Hello) -> bool {
         let Node::Server(server) = hello.from else { return false };
         if hello.purpose == Purpose::Control {
@@ -222,7 +230,8 @@ impl Acceptor {
         };
 
         if peer_status == PeerStatus::Applicant {
-            // The server connects again once it is a member.
+            // An applicant is a server that has not been added yet. It gets a restricted service
+            // for a short time, and connects again once it is a member.
             let result = tokio::time::timeout(
                 HANDSHAKE_TIMEOUT,
                 (self.services.applicant)(stream, hello.from),
@@ -240,7 +249,8 @@ impl Acceptor {
             }
         }
 
-        // Watch the caller's certificate. Without TLS, this yields `None`, which is ignored below.
+        // Prepare to end the connection if the caller's CA is no longer trusted. Without TLS, this
+        // future yields `None`, which the `select!` below ignores.
         let trust_lost = async {
             let tls = self.admission.tls.as_ref()?;
             Trust::new(tls, certificate).ended_with(tokio::time::sleep).await;
@@ -269,7 +279,8 @@ impl Acceptor {
             // The server was removed from the cluster. Closing the connection makes its clients
             // switch to another server, instead of waiting for a leader.
             Ok(_) = removed.wait_for(|removed| *removed && hello.purpose == Purpose::Kv) => Ok(()),
-            // Another server is still running, and connects again with its new certificate.
+            // Skip `on_disconnect`: the caller is still running, and will connect again with its
+            // new certificate.
             Some(()) = trust_lost => return Ok(()),
         };
 
@@ -470,11 +481,13 @@ impl Acceptor {
         Ok(())
     }
 
+    /// Whether a server whose certificate has this status may connect for the hello's purpose.
     fn may_connect(&self, server: Server, hello: &Hello, peer_status: PeerStatus) -> bool {
         let is_control = hello.purpose == Purpose::Control;
         match peer_status {
             PeerStatus::Member => true,
-            // The disk is checked next.
+            // The member has a new key and address. Accept it if its disk is known, because
+            // `check_disk` then verifies that it still has that disk.
             PeerStatus::Moved => !is_control && self.admission.disks.get(server).is_some(),
             PeerStatus::Applicant => is_control,
             PeerStatus::Outsider => false,
@@ -495,7 +508,8 @@ impl Acceptor {
             (Channel::NoCertificate, None) => {
                 Err("this server requires a client certificate, or a login".to_owned().into())
             }
-            // Other servers are judged later.
+
+            // A client that uses a server's certificate. Servers are left to `check_membership`.
             (Channel::ServerCertificate(certificate), None) if hello.from.server().is_none() => {
                 let is_known = self.admission.is_member(certificate).await
                     || self.admission.is_applicant(certificate);

@@ -1,4 +1,6 @@
-//! Connects a stream to a service. Each client of the server's own protocol gets a session.
+//! Creates the handlers that serve a connection after its handshake. Other servers share one
+//! handler per service. Each client gets a handler with its own session, which checks its
+//! permissions.
 
 use crate::access::session::{ClientVersion, Sessions};
 use crate::requests::message_size::MAX_MESSAGE_BYTES;
@@ -34,7 +36,7 @@ where
     Box::new(move |stream, peer| Box::pin(answer(stream, MAX_MESSAGE_BYTES, handler.to(peer))))
 }
 
-/// Handles each request in a span.
+/// Wraps a service so that each request runs in a `tracing` span with its method's name.
 #[derive(Clone)]
 struct InstrumentedService<S>(S);
 
@@ -76,8 +78,12 @@ impl Clients {
         }
     }
 
-    /// Reserves a client ID. Returns the extension of the response to a hello with this
-    /// `extension`, and the handler for the connection, or `None` if this server is not ready.
+    /// Opens a session with a reserved client ID, so that the client can write without asking for
+    /// one. `extension` is the end of the client's handshake message, and says whether it writes a
+    /// trace.
+    ///
+    /// Returns the bytes to append to the handshake's reply, and the handler for the connection;
+    /// `None` if this server is not ready.
     pub(crate) fn reserve(
         &self,
         client: Client,

@@ -59,7 +59,8 @@ async fn serve_connection(
     };
 
     // Perform the TLS handshake. While authentication is enabled, a client may log in instead of
-    // presenting a certificate. The state machine updates that gauge after every entry.
+    // presenting a certificate. The metric is a reliable source for that, because the state machine
+    // updates it after every entry.
     let is_auth_enabled = metrics.auth_enabled.get() > 0;
     let options = AcceptOptions { http2: true, optional_certificate: is_auth_enabled };
     let Ok(accepted) = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await else {

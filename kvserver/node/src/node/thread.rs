@@ -1,4 +1,8 @@
 //! The main function of a real server's thread.
+//!
+//! A server may restart within its thread, for example after a migration. Each round of `run` opens
+//! the data directory again and uses a new runtime, so that all tasks of the previous round are
+//! gone. Only the `Process` and the `Channels` from other threads outlive a round.
 
 use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
@@ -53,7 +57,7 @@ pub(super) struct Channels {
 pub(super) struct AddedSockets {
     receiver: mpsc::UnboundedReceiver<TcpListener>,
     listeners: Vec<TcpListener>,
-    /// How many of them the running server uses.
+    /// How many of the `listeners` the running server uses.
     used_count: usize,
 }
 
@@ -136,7 +140,7 @@ async fn serve(
     let recorder = trace.clone().map(|trace| Recorder::new(trace, me, opened.wal.incarnation()));
     let mut server: RunningServer = process.start(opened, recorder).await?;
     if let Some(trace) = trace {
-        server.host.spawn(Box::pin(identify(trace, server.sessions.node.admission.clone())));
+        server.host.spawn(Box::pin(add_cluster_id(trace, server.sessions.node.admission.clone())));
     }
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
@@ -205,8 +209,8 @@ fn open_trace(
     Ok(Some(Rc::new(trace.map_err(failed_to(format!("create the trace {}", path.display())))?)))
 }
 
-/// Adds the cluster's ID to the trace as soon as it is known.
-async fn identify(trace: Rc<TraceFiles>, admission: Rc<Admission>) {
+/// Adds the cluster's ID to the trace's headers as soon as it is known.
+async fn add_cluster_id(trace: Rc<TraceFiles>, admission: Rc<Admission>) {
     loop {
         if let Some(id) = admission.cluster_id() {
             return trace.identify(id);

@@ -1,5 +1,9 @@
 //! The files of a server's trace: `PREFIX-START.jsonl`, then `PREFIX-START.2.jsonl` and so on.
 //!
+//! START is the *incarnation*: the number of times that the server has started. The files of one
+//! start are its *parts*. The header's `seed` field, which a simulation uses for its random seed,
+//! holds the cluster's ID here.
+//!
 //! Invariants
 //! - Every file begins with a header, also after another program has truncated it.
 //! - A record is written before the server acts on it, so a killed server loses none.
@@ -149,7 +153,8 @@ impl Writer {
         self.delete_oldest_files()
     }
 
-    /// Returns the header, padded so that its length does not depend on the seed.
+    /// Returns the header, padded with spaces so that its length does not depend on the seed. That
+    /// lets `replace_headers` overwrite it in place.
     fn header_line(&self) -> Vec<u8> {
         let mut line = Vec::new();
         write_header(&self.header, &mut line);
@@ -159,6 +164,7 @@ impl Writer {
         line
     }
 
+    /// Overwrites the header in each remaining file of this start.
     fn replace_headers(&mut self) -> io::Result<()> {
         for part in 1..=self.part {
             let file = File::options().write(true).open(path(&self.prefix, self.incarnation, part));
@@ -171,6 +177,7 @@ impl Writer {
 
     /// Deletes files until the current one can grow to its full size within the limit.
     fn delete_oldest_files(&self) -> io::Result<()> {
+        // Add up the sizes from the newest file to the oldest, and delete those beyond the limit.
         let mut bytes = self.max_bytes / FILES_PER_LIMIT;
         for (incarnation, part) in self.earlier_files()?.into_iter().rev() {
             let path = path(&self.prefix, incarnation, part);

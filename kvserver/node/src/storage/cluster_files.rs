@@ -98,7 +98,8 @@ pub(crate) fn read_marked_cluster(
     parse_cluster(&text).map(Some).ok_or_else(|| dir.invalid_line_error(MEMBERS_FILE, &text))
 }
 
-/// Parses a line with the members, and an optional one whose first word is the service.
+/// Parses the file `members`: a line with the members, such as `s1, s2, s3`, and optionally a line
+/// whose first word is the service. Without that line, the service is `lab`.
 fn parse_cluster(text: &str) -> Option<StoredCluster> {
     let (names, service_line) = text.trim_end().split_once('\n').unwrap_or((text, "lab"));
     let members = names.split(',').map(|name| name.trim().parse().ok());
@@ -134,6 +135,8 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(dir: &DataDir) -> io::Result<()> {
+    // The first five files have the servers' addresses and disks, the directory's own history,
+    // and the members' keys and capabilities.
     let names = [
         "places",
         "disks",

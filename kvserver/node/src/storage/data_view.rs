@@ -1,5 +1,8 @@
 //! Read access to the data of either service: as pairs of arbitrary bytes, or as text for clients
 //! that do not use revisions.
+//!
+//! The services are the store, whose state machine is `StoreMachine`, and the labs' key/value
+//! service, whose state machine is `Machine`. Long lists are returned in pages of limited size.
 
 use crate::replication::StoreMachine;
 use kv_cluster::protocol::{Page, Pairs, ReadInfo};
@@ -88,6 +91,7 @@ impl DataView for StoreMachine {
     }
 }
 
+/// Returns the range of the keys with this prefix that come after key `after`.
 fn keys_after(prefix: &[u8], after: Option<&[u8]>) -> Keys {
     let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
     match after {

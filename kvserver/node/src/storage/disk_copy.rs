@@ -31,6 +31,7 @@ impl DiskCopy {
     /// Reads the disk on the first call. The result remains valid, because nothing is added while
     /// there is no leader.
     pub(crate) async fn get(&self, wal: &Wal) -> LoadResult {
+        // Start loading, unless an earlier call has. All callers wait for the same future.
         let start = || {
             let (disk, snapshots) = (wal.reader(), wal.snapshots());
             let copy = run_blocking(move || load(&disk, &snapshots));
@@ -58,6 +59,7 @@ impl DiskCopy {
     }
 }
 
+/// Rebuilds the state machine from the snapshot and the committed entries after it.
 fn load(disk: &DiskReader, snapshots: &Snapshots) -> io::Result<DiskState> {
     let (saved, entries, committed) = disk.read_lazily().map_err(io::Error::other)?;
     let mut applied = saved.log.base().0;

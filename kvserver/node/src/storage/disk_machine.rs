@@ -1,7 +1,9 @@
-//! The state machine of either service, read from disk.
+//! Rebuilds a state machine from snapshots and log entries, outside of Raft: at startup, during a
+//! recovery, and when a snapshot arrives from the leader.
 //!
-//! The log determines the service: the store takes effect at the migration entry, or at the first
-//! entry of a new cluster.
+//! A cluster runs either the labs' key/value service or the store, and its log shows which. The
+//! store takes effect at the first entry of a new cluster, or at the *migration entry*, which
+//! converts the lab service's data.
 
 use crate::replication::{
     Log, LogEntry, StoreMachine, is_replica_entry, is_store_snapshot, migration_entry,
@@ -30,7 +32,9 @@ pub(crate) enum DiskMachine {
     Store(Box<Log<StoreMachine>>),
 }
 
-/// The next snapshot that Raft will deliver. Clones share it.
+/// The next snapshot that Raft will deliver to the service, with its state machine loaded in
+/// advance. Raft handles only a snapshot's descriptor, and loading the file on delivery would block
+/// the server's thread. Clones share the same snapshot.
 #[derive(Clone)]
 pub(crate) struct NextSnapshot {
     snapshots: Snapshots,
@@ -49,7 +53,7 @@ impl NextSnapshot {
         NextSnapshot { snapshots, next: Rc::new(RefCell::new(first)) }
     }
 
-    /// Whether it is the snapshot with this index and data.
+    /// Whether the next snapshot has this index and data.
     pub(crate) fn is(&self, index: Index, data: &[u8]) -> bool {
         let next = self.next.borrow();
         next.as_ref().is_some_and(|next| next.snap.index == index && next.snap.data == data)
@@ -95,7 +99,8 @@ impl NextSnapshot {
     }
 }
 
-/// Migrates the state of the lab service to the store at this entry.
+/// Converts the state of the lab service to a store. `entry` is the migration entry, which contains
+/// the revision that the keys get.
 pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
     let revision =
         read_migration_entry(entry).expect("the first entry of the store is the migration entry");

@@ -1,4 +1,5 @@
-//! The metrics of the log and of the state machine.
+//! Measures how long entries take to be committed and applied, and holds the few facts that the
+//! state machine shares with the tasks that monitor it.
 
 use kv_http::metrics::{Kind, Metrics};
 use raft::core::{Change, Index};
@@ -37,7 +38,7 @@ impl Meter {
         })
     }
 
-    /// Called when the log has changed.
+    /// Notes the time of a leader's log write. A follower measures no commit latency.
     pub(crate) fn record_write(&self, change: &Change) {
         let mut pending = self.pending_writes.borrow_mut();
         if self.is_leader.get() {
@@ -47,7 +48,8 @@ impl Meter {
         }
     }
 
-    /// Called when an entry has been executed.
+    /// Records how long an entry took to execute, and the commit latency of the writes that it
+    /// completes.
     pub(crate) fn record_execution(&self, index: Index, kind: Kind, started_at: Instant) {
         let now = Instant::now();
         self.metrics.record_apply(kind, now - started_at);

@@ -30,7 +30,8 @@ const FILE: &str = "origin";
 pub(crate) struct Origin {
     /// Files whose inodes must not have changed, if they still exist.
     files: Vec<(String, FileId)>,
-    /// The server's most recent starts with their random numbers.
+    /// The server's most recent starts, oldest first: the number of each, and a random number drawn
+    /// at that start. Two clones of a disk count the same starts, but draw different numbers.
     pub(crate) starts: Vec<(u32, u64)>,
     /// The last start that ended in a clean shutdown. Everything that the server had acknowledged
     /// by then is in this directory.

@@ -19,13 +19,15 @@ use std::io;
 use std::rc::Rc;
 use tokio::time::Instant;
 
-/// The disk as Raft sees it: the part of the log that has already been executed counts as a
+/// Raft's storage: the write-ahead log, in which the part that was replayed at startup counts as a
 /// snapshot.
 pub(crate) struct NodeStore {
     wal: Wal,
+    /// The state that Raft loads at its start; `None` afterwards.
     saved: Option<Saved>,
     pub(crate) meter: Rc<Meter>,
-    /// The log index of the migration entry; 0 if there is none.
+    /// The log index of the migration entry, which switches the cluster from the lab service to the
+    /// store; 0 if there is none.
     pub(crate) migration_index: Rc<Cell<Index>>,
 }
 
@@ -114,6 +116,7 @@ impl Store for NodeStore {
         match write {
             // A snapshot without a file removes entries only from memory.
             Write::Snapshot(snap) if split_snapshot(&snap.data).1.is_empty() => {
+                // In its place, make a write that changes nothing on disk.
                 self.wal.write(Write::Compact { upto: 0 })
             }
             write => self.wal.write(write),

@@ -1,4 +1,8 @@
 //! Presents the store's history as etcd stores it: as a snapshot, or as a hash.
+//!
+//! The store keeps the versions of each key together, whereas etcd sorts all changes by revision.
+//! So the versions are first collected in a [`History`], in steps on the server's thread, and then
+//! sorted and encoded on another thread.
 
 use super::bolt::{Bucket, Writer};
 use super::users;
@@ -25,7 +29,8 @@ struct Change {
     version: Version,
 }
 
-/// The memory for each version in a [`History`] that is being hashed.
+/// The memory for each version in a [`History`] that is being hashed: the change itself, and its
+/// index in two lists.
 const VERSION_BYTES: u64 = (size_of::<Change>() + 2 * size_of::<usize>()) as u64;
 const CHUNK_LEN: usize = 4_096;
 
@@ -71,9 +76,19 @@ pub(crate) struct History {
     auth: Option<Auth>,
 }
 
-/// Returns the key under which etcd stores a change.
-fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
-    let suffix: &[u8] = if is_deletion { b"t" } else { b"" };
+/// etcd stores the deletion of a key as a tombstone, which it marks with a suffix.
+enum ChangeKind {
+    Put,
+    Tombstone,
+}
+
+/// Returns the key under which etcd stores a change: the revision, `_`, and the change's position
+/// within the revision.
+fn revision_key(revision: Revision, order: u32, kind: ChangeKind) -> Vec<u8> {
+    let suffix: &[u8] = match kind {
+        ChangeKind::Put => b"",
+        ChangeKind::Tombstone => b"t",
+    };
     [&revision.to_be_bytes()[..], b"_", &u64::from(order).to_be_bytes(), suffix].concat()
 }
 
@@ -90,17 +105,22 @@ fn encode_change(Change { key, version }: &Change) -> (Vec<u8>, Vec<u8>) {
         None => KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() },
     };
     let value = message.encode_to_vec();
-    (revision_key(version.modified, version.order, version.value.is_none()), value)
+    let kind = if version.value.is_some() { ChangeKind::Put } else { ChangeKind::Tombstone };
+    (revision_key(version.modified, version.order, kind), value)
 }
 
 impl History {
-    /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it
-    /// covers only the ones that are still current at that revision, unless no key exists then.
+    /// Returns the hash that etcd computes for the changes up to `revision`, including its quirks.
+    ///
+    /// All changes after the last compaction are hashed. A key's last put up to the compaction is
+    /// hashed only if the key has not changed since, or if no key at all exists at `revision`.
     pub(crate) fn hash(self, revision: Revision) -> u32 {
         let History { head, changes, .. } = self;
         let version = |index: &usize| &changes.get(*index).version;
         let is_put = |index: &usize| version(index).value.is_some();
         let indexes = changes.indexes_up_to(revision);
+
+        // Each item is the list of one key's changes, oldest first.
         let keys = || indexes.chunk_by(|a, b| changes.get(*a).key == changes.get(*b).key);
 
         // Find out whether any key exists at the revision. etcd overlooks a key that this very
@@ -134,19 +154,21 @@ impl History {
         hash
     }
 
+    /// Lays out the history as etcd's database.
     fn into_database(self) -> Writer {
         let History { head: Head { revision, compacted, gaps, leases }, changes, auth } = self;
         let mut indexes = changes.indexes_up_to(revision);
         changes.sort_by_position(&mut indexes);
-        // After a restore, the current revision has no change. `etcdutl` marks such a revision in
-        // the same way.
+
+        // etcd takes its current revision from the last change. After a restore, no change has that
+        // revision, so append an empty entry as a marker, as `etcdutl` does.
         let has_marker = revision > compacted.max(1)
             && indexes.last().is_none_or(|last| changes.get(*last).version.modified < revision);
         let changes = Bucket {
             len: indexes.len() + usize::from(has_marker),
             entry: Box::new(move |position| match indexes.get(position) {
                 Some(index) => encode_change(changes.get(*index)),
-                None => (revision_key(revision, 0, false), Vec::new()),
+                None => (revision_key(revision, 0, ChangeKind::Put), Vec::new()),
             }),
         };
 
@@ -169,6 +191,8 @@ fn lease_bucket(leases: &[(LeaseId, i64)]) -> Bucket {
     entries.into_iter().collect()
 }
 
+/// Returns the bucket that records compactions. `gaps` are the revisions that restores have
+/// skipped, each as the last revision before the gap and the first one after it.
 fn meta_bucket(compacted: Revision, gaps: &[(Revision, Revision)]) -> Bucket {
     // etcd has no gaps in its history, so it must compact everything up to the last one when it
     // starts.
@@ -181,10 +205,11 @@ fn meta_bucket(compacted: Revision, gaps: &[(Revision, Revision)]) -> Bucket {
     [("finishedCompactRev", compacted), ("scheduledCompactRev", scheduled)]
         .into_iter()
         .filter(|(_, revision)| *revision > 0)
-        .map(|(name, revision)| (name.into(), revision_key(revision, 0, false)))
+        .map(|(name, revision)| (name.into(), revision_key(revision, 0, ChangeKind::Put)))
         .collect()
 }
 
+/// The error if a snapshot from the leader replaces the store while its history is being read.
 fn replaced_error() -> Status {
     Status::new(Code::Unavailable, "this server is catching up; try again")
 }
@@ -239,6 +264,7 @@ impl ServerContext {
         Ok((permit, History { head: snapshot.head, changes, auth: snapshot.auth }))
     }
 
+    /// Adds, in steps, the versions of a key that has too many to be part of the snapshot's scan.
     async fn add_long_history(
         &self,
         snapshot: &Snapshot,

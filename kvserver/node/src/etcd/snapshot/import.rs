@@ -13,7 +13,7 @@ use std::io;
 pub(crate) const KEEP_REVISION: &str = "keep-revision";
 
 const CHECKSUM_BYTES: usize = 32;
-/// Every page size is a multiple of this, so the remainder of a file's size is its checksum.
+/// Every page size is a multiple of this, so any bytes after the last multiple are the checksum.
 const SECTOR_BYTES: usize = 512;
 /// No cluster gets near this limit, which leaves room for further revisions.
 const MAX_REVISION: Revision = 1 << 62;
@@ -93,6 +93,8 @@ fn parse_revision_key(key: &[u8]) -> Option<RevisionKey> {
     Some(RevisionKey { revision, order, is_deletion: suffix == b"t" })
 }
 
+/// Reads the compacted revision, the leases, the keys and the users. Returns `None` if the database
+/// is corrupted.
 fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
     let mut head = Head { revision: 1, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
     for (name, value) in database.bucket("meta")? {
@@ -106,6 +108,7 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
         head.leases.push((lease.ID, lease.TTL));
     }
 
+    // Group the changes by key. They are sorted by revision, so the last one has the current one.
     let mut keys: BTreeMap<Bytes, Vec<Version>> = BTreeMap::new();
     for (key, value) in database.bucket("key")? {
         let RevisionKey { revision: modified, order, is_deletion } = parse_revision_key(key)?;

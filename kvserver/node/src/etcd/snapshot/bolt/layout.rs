@@ -1,4 +1,7 @@
-//! The constants of the format.
+//! The constants of bbolt's file format, and the positions of the fields in its structures.
+//!
+//! A file consists of pages. Two *meta* pages are its headers. The others form B+ trees of branch
+//! and leaf pages, each with one *element* per child or entry. A *bucket* is a named tree.
 
 pub(super) const MAGIC: u32 = 0xED0C_DAED;
 pub(super) const VERSION: u32 = 2;

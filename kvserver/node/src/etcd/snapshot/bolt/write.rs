@@ -1,4 +1,8 @@
 //! Writes a bbolt database in one pass. The pages are laid out first, and encoded one at a time.
+//!
+//! A *bucket* is a named B+ tree of keys and values. The root bucket maps each name to the root
+//! page of its tree. A tree's node has one *element* per entry or child, and may take several
+//! pages.
 
 use super::layout::*;
 use std::ops::Range;
