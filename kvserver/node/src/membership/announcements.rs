@@ -24,11 +24,13 @@ pub(crate) struct Announcements {
     pub(crate) invitations: BTreeMap<String, Invitation>,
 }
 
+/// A join token, with which one new machine can obtain a server ID and a certificate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Invitation {
     /// In seconds since the Unix epoch.
     pub(crate) expiry: u64,
-    /// The ID that was assigned, and the hash of the attempt that received it.
+    /// `None` until the token is used. Then the assigned ID, and a hash that identifies the
+    /// attempt, so that the same machine can retry after a lost response.
     pub(crate) used: Option<(Server, String)>,
 }
 

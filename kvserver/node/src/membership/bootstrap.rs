@@ -6,6 +6,17 @@
 //! reported that they are new, and records each server's disk ID. The others adopt that record, and
 //! from then on a server that presents a different disk ID is rejected.
 //!
+//! A cluster can also be created from a backup that an operator has placed in the data directory of
+//! one or more servers. One of them restores the backup as a cluster of one, and the others join
+//! it. Servers tell each other about their backups through the cluster name that they use
+//! internally. For a cluster that is configured as `kv`, that name is:
+//!
+//! ```text
+//! kv                                             the server has no backup
+//! kv, restored from backup DIGEST                it has this backup, and no cluster yet
+//! kv, restored from backup DIGEST on s1 (TIME)   its cluster was created from this backup, by s1
+//! ```
+//!
 //! Invariants
 //! - Until its cluster has been created, a server has no Raft connections: it neither votes nor
 //!   receives votes.
@@ -61,6 +72,7 @@ enum NextStep {
 /// A server whose cluster has not been created yet.
 struct NewServer<'a> {
     me: Server,
+    /// The ID of this server's disk.
     disk: u64,
     /// The configured initial members.
     initial_members: &'a [Server],
@@ -68,9 +80,9 @@ struct NewServer<'a> {
     excluded_servers: &'a BTreeSet<Server>,
     /// The configured cluster name.
     cluster: &'a str,
-    /// If this server has a backup to restore, the cluster name shared by all servers with that
+    /// If this server has a backup to restore, its internal cluster name, which identifies the
     /// backup.
-    restored: Option<&'a str>,
+    backup_name: Option<&'a str>,
 }
 
 /// Another server runs a different service.
@@ -80,107 +92,151 @@ struct ServiceMismatch {
     switch_to: Option<Service>,
 }
 
+/// What another server has on record about this server's disk.
+#[derive(PartialEq, Eq)]
+enum DiskRecord {
+    Missing,
+    SameDisk,
+    OtherDisk,
+}
+
+/// Returns the servers that responded, each with its view of the cluster.
+fn responders(responses: &Responses) -> impl Iterator<Item = (Server, &ClusterView)> {
+    responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().ok()?)))
+}
+
+/// Returns the servers that responded and already belong to a cluster.
+fn cluster_members(responses: &Responses) -> impl Iterator<Item = (Server, &ClusterView)> {
+    responders(responses).filter(|(_, view)| view.created)
+}
+
 impl NewServer<'_> {
     /// Decides the next step. The rules are tried in order, and the first that applies counts.
     fn decide(&self, responses: &Responses) -> NextStep {
-        let NewServer { me, initial_members, .. } = self;
-        let responders = || {
-            responses
-                .iter()
-                .filter_map(|(server, response)| Some((server, response.as_ref().ok()?)))
-        };
-        let created_views = || responders().filter(|(_, view)| view.created);
-        let is_same_disk =
-            |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
-
-        // Wait if an existing cluster knows this server with another disk.
-        if let Some((server, _)) =
-            created_views().find(|(_, view)| is_same_disk(view) == Some(false))
-        {
-            return NextStep::Wait(format!(
-                "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
-                 possibly including acknowledged writes. Replace it: start a server with a new ID, \
-                 an empty data directory and `--cluster-replace {me}`. If most servers have lost \
-                 their data, run `kvserver recover` on one that still has its data"
-            ));
+        if let Some(reason) = self.find_lost_disk(responses) {
+            return NextStep::Wait(reason);
         }
-
-        // Wait if this server has a backup, but another one has different data.
-        let name = format!("{}{NAME_SEPARATOR}", self.cluster);
-        let restored_views = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
-        if let Some(own_name) = self.restored
-            && let Some((server, _)) = restored_views()
-                .chain(created_views())
-                .find(|(_, view)| !view.cluster.starts_with(own_name))
-        {
-            return NextStep::Wait(format!(
-                "{me} was restored from a backup, but {server} has different data. Either restore \
-                 the same backup on all servers, each with an empty data directory, or empty the \
-                 data directory of {me} to join {server}"
-            ));
+        if let Some(reason) = self.find_different_data(responses) {
+            return NextStep::Wait(reason);
         }
 
         // Join a cluster that another server has created from a backup.
-        if let Some((server, _)) =
-            restored_views().find(|(_, view)| view.created && !view.initial_members.contains(me))
-        {
-            return NextStep::Join(*server);
+        for (server, view) in cluster_members(responses) {
+            if self.is_from_backup(view) && !view.initial_members.contains(&self.me) {
+                return NextStep::Join(server);
+            }
         }
 
-        // Wait if another server belongs to a different cluster, or lists different members.
-        if let Some((server, view)) =
-            created_views().find(|(_, view)| !view.initial_members.contains(me))
-        {
-            return NextStep::Wait(format!(
-                "{server} already belongs to a cluster, whose initial members are {}. To join it, \
-                 start this server with `--cluster-join` and the address of {server}",
-                format_servers(&view.initial_members)
-            ));
-        }
-
-        if let Some((server, view)) =
-            responders().find(|(_, view)| view.initial_members != *initial_members)
-        {
-            return NextStep::Wait(format!(
-                "{server} has a different list of initial members ({}); give all servers the same \
-                 list",
-                format_servers(&view.initial_members)
-            ));
+        if let Some(reason) = self.find_different_members(responses) {
+            return NextStep::Wait(reason);
         }
 
         // Follow a cluster that has this disk on record. If none of its servers has, then either
         // none has seen this server, or they run an earlier version that does not record disk IDs.
-        if created_views().any(|(_, view)| is_same_disk(view) == Some(true)) {
+        if cluster_members(responses)
+            .any(|(_, view)| self.disk_record(view) == DiskRecord::SameDisk)
+        {
             return NextStep::Follow;
         }
 
         // Everything else requires a response from all servers that are not excluded.
-        let mut reasons = Vec::new();
-        for (server, response) in responses {
-            if let Err(reason) = response
-                && !self.excluded_servers.contains(server)
-            {
-                reasons.push(format!("{server}: {reason}"));
+        if let Some(reason) = self.find_missing_servers(responses) {
+            return NextStep::Wait(reason);
+        }
+        self.choose_creator(responses)
+    }
+
+    /// Returns a reason to wait if an existing cluster knows this server with another disk.
+    fn find_lost_disk(&self, responses: &Responses) -> Option<String> {
+        let me = self.me;
+        let (server, _) = cluster_members(responses)
+            .find(|(_, view)| self.disk_record(view) == DiskRecord::OtherDisk)?;
+        Some(format!(
+            "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
+             possibly including acknowledged writes. Replace it: start a server with a new ID, an \
+             empty data directory and `--cluster-replace {me}`. If most servers have lost their \
+             data, run `kvserver recover` on one that still has its data"
+        ))
+    }
+
+    /// Returns a reason to wait if this server has a backup, but another server has a different
+    /// backup, or a cluster that was not created from this one.
+    fn find_different_data(&self, responses: &Responses) -> Option<String> {
+        let me = self.me;
+        let backup_name = self.backup_name?;
+        let with_backup = responders(responses).filter(|(_, view)| self.is_from_backup(view));
+        // Compare only the prefix, because the name gets a suffix when the backup is restored.
+        let (server, _) = with_backup
+            .chain(cluster_members(responses))
+            .find(|(_, view)| !view.cluster.starts_with(backup_name))?;
+        Some(format!(
+            "{me} was restored from a backup, but {server} has different data. Either restore the \
+             same backup on all servers, each with an empty data directory, or empty the data \
+             directory of {me} to join {server}"
+        ))
+    }
+
+    /// Returns a reason to wait if another server belongs to a cluster that was created without
+    /// this server, or lists different initial members.
+    fn find_different_members(&self, responses: &Responses) -> Option<String> {
+        for (server, view) in cluster_members(responses) {
+            if !view.initial_members.contains(&self.me) {
+                return Some(format!(
+                    "{server} already belongs to a cluster, whose initial members are {}. To join \
+                     it, start this server with `--cluster-join` and the address of {server}",
+                    format_servers(&view.initial_members)
+                ));
             }
         }
-        if !reasons.is_empty() {
-            return NextStep::Wait(format!(
-                "a new cluster is only created once all of its servers have responded, because a \
-                 missing server may hold data. Missing: {}",
-                reasons.join("; ")
-            ));
-        }
 
-        // If any server has a backup, the first of them restores it. When an operator has excluded
-        // servers, this one does not wait for the first.
+        for (server, view) in responders(responses) {
+            if view.initial_members != self.initial_members {
+                return Some(format!(
+                    "{server} has a different list of initial members ({}); give all servers the \
+                     same list",
+                    format_servers(&view.initial_members)
+                ));
+            }
+        }
+        None
+    }
+
+    /// Returns a reason to wait if a server has neither responded nor been excluded.
+    fn find_missing_servers(&self, responses: &Responses) -> Option<String> {
+        let mut missing = Vec::new();
+        for (server, response) in responses {
+            if let Err(error) = response
+                && !self.excluded_servers.contains(server)
+            {
+                missing.push(format!("{server}: {error}"));
+            }
+        }
+        if missing.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "a new cluster is only created once all of its servers have responded, because a \
+             missing server may hold data. Missing: {}",
+            missing.join("; ")
+        ))
+    }
+
+    /// Decides which server creates the cluster, once all have responded and none has objected.
+    fn choose_creator(&self, responses: &Responses) -> NextStep {
+        // A server on which an operator has excluded others does not wait for the first server.
         let has_exclusions = !self.excluded_servers.is_empty();
-        let mut with_backup: BTreeSet<Server> =
-            restored_views().map(|(server, _)| *server).collect();
-        if self.restored.is_some() {
-            with_backup.insert(*me);
+
+        // If any server has a backup, the first of them restores it.
+        let has_backup = self.backup_name.is_some();
+        let mut with_backup: BTreeSet<Server> = responders(responses)
+            .filter(|(_, view)| self.is_from_backup(view))
+            .map(|(server, _)| server)
+            .collect();
+        if has_backup {
+            with_backup.insert(self.me);
         }
         if let Some(first) = with_backup.first() {
-            if first == me || (self.restored.is_some() && has_exclusions) {
+            if *first == self.me || (has_backup && has_exclusions) {
                 return NextStep::Restore;
             }
             return NextStep::Wait(format!(
@@ -189,8 +245,8 @@ impl NewServer<'_> {
         }
 
         // Otherwise the first server creates the cluster, unless it exists already.
-        let is_first = responders().all(|(server, _)| server >= me);
-        if created_views().next().is_some() {
+        let is_first = responders(responses).all(|(server, _)| server >= self.me);
+        if cluster_members(responses).next().is_some() {
             NextStep::Follow
         } else if is_first || has_exclusions {
             NextStep::Create
@@ -201,6 +257,22 @@ impl NewServer<'_> {
                     .to_owned(),
             )
         }
+    }
+
+    /// Compares this server's disk with the one that another server has on record for it.
+    fn disk_record(&self, view: &ClusterView) -> DiskRecord {
+        match view.disks.get(&self.me) {
+            None => DiskRecord::Missing,
+            Some(known) if known.disk == self.disk => DiskRecord::SameDisk,
+            Some(_) => DiskRecord::OtherDisk,
+        }
+    }
+
+    /// Whether another server has a backup to restore, or a cluster that was created from one. Its
+    /// cluster name then continues after the configured name, as the module comment shows.
+    fn is_from_backup(&self, view: &ClusterView) -> bool {
+        let suffix = view.cluster.strip_prefix(self.cluster);
+        suffix.is_some_and(|suffix| suffix.starts_with(NAME_SEPARATOR))
     }
 }
 
@@ -234,8 +306,7 @@ impl Bootstrap {
                 initial_members: &address_book.initial_members,
                 excluded_servers: &excluded,
                 cluster: &self.settings.cluster,
-                restored: Some(&*address_book.cluster)
-                    .filter(|name| **name != self.settings.cluster),
+                backup_name: self.backup_name(),
             };
             let step = match (new_server.decide(&responses), mismatch) {
                 (NextStep::Wait(reason), _) => NextStep::Wait(reason),
@@ -279,6 +350,13 @@ impl Bootstrap {
             // connects.
             let _ = timeout(delay, address_book.recheck.notified()).await;
         }
+    }
+
+    /// Returns this server's internal cluster name if it has a backup to restore. Without one, a
+    /// new server uses the configured name.
+    fn backup_name(&self) -> Option<&str> {
+        let internal_name = &self.peers.admission.address_book.cluster;
+        if *internal_name == self.settings.cluster { None } else { Some(internal_name) }
     }
 
     /// Checks whether another server runs a different service.
@@ -338,20 +416,22 @@ pub(crate) async fn create_without(
     address_book: &AddressBook,
     excluded: BTreeSet<Server>,
 ) -> Result<(), NodeError> {
-    // With a restored backup, one server has to restart to create the cluster, so the client sends
-    // this request twice.
-    let is_done = address_book.cluster.contains(NAME_SEPARATOR)
-        && !address_book.initial_members.iter().any(|member| excluded.contains(member));
-    if address_book.stage() != Stage::New && is_done {
-        return Ok(());
-    }
     if address_book.stage() != Stage::New {
+        // Restoring a backup restarts the server, so the client repeats this request. The repeated
+        // request succeeds if the cluster comes from a backup and omits the excluded servers.
+        let is_from_backup = address_book.cluster.contains(NAME_SEPARATOR);
+        let omits_excluded =
+            address_book.initial_members.iter().all(|member| !excluded.contains(member));
+        if is_from_backup && omits_excluded {
+            return Ok(());
+        }
         return Err(NodeError::Invalid(format!(
             "{} already belongs to a cluster; nothing was changed",
             address_book.me()
         )));
     }
 
+    // The remaining servers must include this one, and form a majority.
     let remaining =
         address_book.initial_members.iter().filter(|server| !excluded.contains(server)).count();
     if excluded.contains(&address_book.me()) || remaining * 2 <= address_book.initial_members.len()
@@ -426,7 +506,7 @@ mod tests {
             initial_members: &MEMBERS,
             excluded_servers: &excluded,
             cluster: "kv",
-            restored,
+            backup_name: restored,
         };
         new_server.decide(&others.zip(responses).collect())
     }

@@ -1,4 +1,12 @@
-//! Joins a running cluster: the server fetches the cluster's information, and asks to be added.
+//! Joins a running cluster, on a server that was started with `--cluster-join`.
+//!
+//! Joining takes two steps. Before Raft starts, `fetch_cluster_info` learns the cluster's initial
+//! members and addresses from one of its servers. Then `join` asks the cluster to add this server,
+//! and repeats the request until that is done.
+//!
+//! With TLS, a new server may add itself only if its ID has never been used. The ID counts as used
+//! as soon as the leader starts adding it, so members remember a server that they met before that
+//! as an *applicant*, and keep accepting its requests.
 
 use crate::error::StartError;
 use crate::peers::address_book::{InitialCluster, Stage};
@@ -27,7 +35,8 @@ const REFUSAL_DELAY: Duration = Duration::from_secs(5);
 /// How long a new server waits for the members to respond before it asks to be added.
 const INITIAL_CONTACT_TIMEOUT: Duration = Duration::from_millis(500);
 
-fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
+/// Returns a client for the servers at these addresses.
+fn cluster_client(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
     let cluster = Some(settings.cluster.clone());
     let options =
         Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone(), credentials: None };
@@ -63,8 +72,9 @@ pub(crate) async fn fetch_cluster_info(
                 ClusterView { created: true, initial_members, addresses, cluster, disks },
                 service,
             )) => {
-                let first = initial_members.iter().min().and_then(|first| disks.get(first));
-                let first_disk = first.map(|identity| identity.disk);
+                let first_member = initial_members.iter().min();
+                let first_disk =
+                    first_member.and_then(|member| disks.get(member)).map(|identity| identity.disk);
                 return Ok(InitialCluster {
                     initial_members,
                     addresses,
@@ -110,26 +120,28 @@ async fn first_response(
     Err(last_error)
 }
 
+/// Asks the server at `address` what it knows about its cluster, and which service it runs.
 async fn query(
     settings: &Settings,
     tls: &Option<Tls>,
     address: &str,
 ) -> Result<(ClusterView, Service), QueryError> {
-    let name = Some(settings.cluster.clone());
     let hello = Hello {
-        cluster: name,
+        cluster: Some(settings.cluster.clone()),
         from: settings.me.into(),
         to: None,
         purpose: Purpose::Control,
         card: None,
     };
 
+    // `query_server` uses a control connection. Earlier versions do not support one, so it falls
+    // back to the status, which any client may fetch.
     let connect_control = || {
         let handshake = Rc::new(Handshake::new(hello.clone(), tls.clone()));
         let connection = Connection::through(address, tcp::Options::default(), handshake);
         ControlRpcClient::from(End::over_tcp(settings.me.into(), Rc::new(|| None), connection))
     };
-    let client = cluster(settings, tls, vec![address.to_owned()]);
+    let client = cluster_client(settings, tls, vec![address.to_owned()]);
     let fetch_status = async || Ok(client.ask(async |node| node.status(context()).await).await?);
     query_server(connect_control, fetch_status).await
 }
@@ -138,7 +150,8 @@ async fn query(
 /// restarted.
 pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
     let address_book = &peers.admission.address_book;
-    // Cannot fail, because this task holds the address book.
+    // Wait until the checks after a restart are over. Cannot fail, because this task holds
+    // the address book.
     let _ = address_book
         .watch()
         .wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member))
@@ -155,7 +168,7 @@ pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
 async fn request_membership(settings: &Settings, admission: &Admission, raft: &Raft) {
     let Admission { address_book, tls, .. } = admission;
     let mut addresses = settings.join.clone();
-    // This server knows more addresses from an earlier run or from other servers.
+    // Add the addresses that this server knows from an earlier run or from other servers.
     for (server, entry) in address_book.entries() {
         if server != settings.me && !addresses.contains(&entry.address) {
             addresses.push(entry.address);
@@ -163,29 +176,31 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
     }
 
     if tls.is_some() {
-        // Contact all servers first. Once the leader has announced this ID, only those that have
-        // met this server before can tell it from a removed one.
+        // Contact all servers first, so that they remember this one as an applicant. Once the ID
+        // counts as used, any other server would take this one for a removed member.
         let queries = addresses.iter().map(|address| query(settings, tls, address));
         let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
 
-    let mut servers = cluster(settings, tls, addresses.clone());
-    let address = settings.members.get(&settings.me);
+    let mut servers = cluster_client(settings, tls, addresses.clone());
+    let own_address = settings.members.get(&settings.me);
     let mut logged_reason = None;
-    // Keep asking during a joint configuration, because it may still be discarded.
+    // Ask until this server is a voter. A joint configuration does not count, because a new leader
+    // may still discard it.
     while raft.members().is_joint() || !raft.members().is_voter(settings.me) {
         let response = servers
             .request(async |node| {
-                node.join(context(), settings.me, address.cloned(), settings.replaces).await
+                node.join(context(), settings.me, own_address.cloned(), settings.replaces).await
             })
             .await;
         if matches!(response, Ok(Err(NodeError::Auth(_)))) {
-            // Try the next server first: it may remember this one as an applicant.
+            // The server that responded does not know this one as an applicant. The next one may.
             addresses.rotate_left(1);
-            servers = cluster(settings, tls, addresses.clone());
+            servers = cluster_client(settings, tls, addresses.clone());
         }
 
-        let error = match response {
+        // Stop if the server has been added. Otherwise log any new reason, and retry.
+        let reason = match response {
             Ok(Ok(())) => return,
             Ok(Err(error @ NodeError::Invalid(_))) => {
                 // The reason may be temporary, such as a server that is down.
@@ -201,15 +216,15 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
                 "waiting for an administrator, because this server may not add itself. Run `kv \
                  --user root cluster join {} {}`",
                 settings.me,
-                address.map_or("ADDRESS", String::as_str)
+                own_address.map_or("ADDRESS", String::as_str)
             ),
             Ok(Err(error)) => error.to_string(),
-            Err(reason) => reason.to_string(),
+            Err(connection_error) => connection_error.to_string(),
         };
 
-        if logged_reason.as_ref() != Some(&error) {
-            tracing::info!("joining the cluster: {error}");
-            logged_reason = Some(error);
+        if logged_reason.as_ref() != Some(&reason) {
+            tracing::info!("joining the cluster: {reason}");
+            logged_reason = Some(reason);
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -1,4 +1,13 @@
-//! Membership changes: on request, and when a server stays down.
+//! Adds and removes servers: on request, and when a server stays down and has a replacement.
+//!
+//! The leader makes every change, and other servers forward requests to it. Raft keeps a change
+//! safe, but does not check that the cluster can still work afterwards; this module does. A change
+//! runs in a separate task and may outlast its request, so the client retries until it gets the
+//! outcome.
+//!
+//! *Announcements* are the servers that were added through etcd's API before they started. A server
+//! that was announced as a learner stays one until it is promoted; every other new server becomes a
+//! voter as soon as it has caught up.
 //!
 //! Invariants
 //! - A change starts only if the healthy, reachable servers form a majority both before and after
@@ -8,12 +17,12 @@
 
 use crate::membership::announcements::Announcements;
 use crate::membership::permits::Permits;
-use crate::peers::address_book::AddressBook;
-use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
+use crate::peers::address_book::{AddressBook, AddressRestriction, Gossip};
+use crate::peers::connections::{Peer, Peers, RESPONSE_TIMEOUT};
 use crate::peers::control::QueryError;
 use crate::peers::peer_rpc::{gossip, merge_gossip};
 use crate::requests::router::Router;
-use crate::settings::{DIFFERENT_SERVICE_HINT, Settings};
+use crate::settings::{DIFFERENT_SERVICE_HINT, Service, Settings};
 use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
 use kv_cluster::protocol::{Disk, NodeError};
@@ -31,6 +40,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How long a request waits for its membership change to complete. The client can retry later.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The delay between attempts to reach a new server.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long the outcome of a change is kept for retries.
 const OUTCOME_TTL: Duration = Duration::from_secs(5);
 /// The maximum number of entries by which a server can lag and still count as up to date, because
@@ -50,6 +61,23 @@ struct Change {
     target: Membership,
     /// The result; `None` while the change is in progress.
     outcome: watch::Receiver<Option<Result<(), ChangeError>>>,
+}
+
+impl Change {
+    fn is_in_progress(&self) -> bool {
+        self.outcome.borrow().is_none()
+    }
+
+    /// Whether this change succeeded, but another leader has changed the members again since.
+    fn is_superseded(&self, current_members: &Membership) -> bool {
+        *self.outcome.borrow() == Some(Ok(())) && *current_members != self.target
+    }
+}
+
+/// What a server that is about to be added reports about itself.
+struct NewServerInfo {
+    gossip: Gossip,
+    service: Service,
 }
 
 /// What one server reports about its health.
@@ -123,8 +151,11 @@ impl Members {
             )));
         }
 
+        // A server that asks to join always sends its address. An operator who promotes a learner
+        // sends none.
+        let is_promotion = address.is_none();
         let stays_learner =
-            announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
+            announcements.is_learner(server) && !is_promotion && !members.is_voter(server);
 
         // Check the address of a new server, and tell the others about it.
         if !members.all().contains(&server) {
@@ -141,7 +172,7 @@ impl Members {
                      {old_member}`, or run `kv cluster leave {old_member}`"
                 )));
             }
-            self.announce_new_server(server, address).await?;
+            self.introduce_new_server(server, address).await?;
         }
 
         // Add the server as a learner if it was announced as one, and otherwise as a voter.
@@ -207,6 +238,8 @@ impl Members {
         self.router.metadata()
     }
 
+    /// Deletes the announcements about a server that has become a voter or has left. Only the store
+    /// has announcements.
     async fn forget_announcements(&self, server: Server) -> Result<(), NodeError> {
         if self.router.store().is_err() {
             return Ok(());
@@ -220,7 +253,7 @@ impl Members {
     }
 
     /// Checks that a new server is reachable, and sends its address to all the others.
-    async fn announce_new_server(
+    async fn introduce_new_server(
         &self,
         server: Server,
         address: Option<String>,
@@ -240,42 +273,8 @@ impl Members {
             )));
         };
 
-        // Retry until the new server responds at this address.
-        let restriction = address_book.address_restriction(server);
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let mut reason = "timed out".to_owned();
-        let result = loop {
-            let request = async {
-                // The calls below may use connections that are already open, and then say nothing
-                // about the address.
-                let result = system::connect(&new_address).await.map(drop);
-                result.map_err(|error| QueryError::Rpc(RpcError::Send(error.into())))?;
-                restriction.set(new_address.clone());
-                let peer_gossip =
-                    new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
-                let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
-                new_peer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
-            };
-            match timeout_at(deadline, request).await.ok() {
-                Some(Ok(result)) => break Ok(result),
-                Some(Err(error)) => reason = error.to_string(),
-                // An earlier attempt's error says more.
-                None => {}
-            }
-
-            if Instant::now() >= deadline {
-                break Err(NodeError::Invalid(format!(
-                    "{server} is not responding at {new_address} ({reason}); start it with \
-                     `--cluster-join` first"
-                )));
-            }
-            sleep(deadline.duration_since(Instant::now()).min(Duration::from_millis(100))).await;
-        };
-
-        // Lift the restriction even if the server has not responded.
-        drop(restriction);
-        let (peer_gossip, service) = result?;
-
+        let NewServerInfo { gossip: peer_gossip, service } =
+            self.wait_for_new_server(server, new_peer, &new_address).await?;
         let own_service = address_book.service;
         if service != own_service {
             return Err(NodeError::Invalid(format!(
@@ -288,6 +287,56 @@ impl Members {
         merge_gossip(&self.peers.admission, peer_gossip);
         self.peers.gossip_to_all().await;
         Ok(())
+    }
+
+    /// Queries a new server until it responds at `address`, or `RESPONSE_TIMEOUT` has passed.
+    async fn wait_for_new_server(
+        &self,
+        server: Server,
+        peer: &Peer,
+        address: &str,
+    ) -> Result<NewServerInfo, NodeError> {
+        let restriction = self.address_book.address_restriction(server);
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let mut reason = "timed out".to_owned();
+        loop {
+            match timeout_at(deadline, self.query_new_server(peer, address, &restriction)).await {
+                Ok(Ok(info)) => return Ok(info),
+                Ok(Err(error)) => reason = error.to_string(),
+                // Keep the error of an earlier attempt, which is more useful than the timeout.
+                Err(_elapsed) => {}
+            }
+
+            if Instant::now() >= deadline {
+                return Err(NodeError::Invalid(format!(
+                    "{server} is not responding at {address} ({reason}); start it with \
+                     `--cluster-join` first"
+                )));
+            }
+            sleep(deadline.duration_since(Instant::now()).min(RETRY_DELAY)).await;
+        }
+    }
+
+    /// Makes one attempt to reach a new server at `address`.
+    async fn query_new_server(
+        &self,
+        peer: &Peer,
+        address: &str,
+        restriction: &AddressRestriction<'_>,
+    ) -> Result<NewServerInfo, QueryError> {
+        // Check that the address accepts connections. The calls below do not prove that, because
+        // they may use connections that are already open.
+        if let Err(error) = system::connect(address).await {
+            return Err(QueryError::Rpc(RpcError::Send(error.into())));
+        }
+
+        // Exchange gossip and ask for the service. Any new connection must use this address.
+        restriction.set(address.to_owned());
+        let response =
+            peer.internal.gossip(context(), gossip(&self.address_book, &self.raft)).await;
+        let peer_gossip = response.map_err(QueryError::Rpc)?;
+        let (_, service) = peer.cluster_info().await?;
+        Ok(NewServerInfo { gossip: peer_gossip, service })
     }
 
     /// Sets the members to exactly these servers. `base` is the membership on which the request was
@@ -310,12 +359,9 @@ impl Members {
         // Start the change, unless this is a retry of the last one.
         let members = self.raft.members();
         let last = self.last_change.borrow().clone();
-        // The outcome of a change is stale once another leader has made a later change.
-        let is_current =
-            |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == target;
         let mut change = match last {
-            Some(change) if change.target == target && is_current(&change) => change,
-            Some(change) if change.outcome.borrow().is_none() => return Err(NodeError::UnderWay),
+            Some(change) if change.target == target && !change.is_superseded(&members) => change,
+            Some(change) if change.is_in_progress() => return Err(NodeError::UnderWay),
             // Another change was made in the meantime, and this one would revert it.
             _ if members != *base => return Err(NodeError::UnderWay),
             _ => {
@@ -342,7 +388,7 @@ impl Members {
         }
     }
 
-    /// Asks Raft to replace the members `old`, and keeps the outcome for retries.
+    /// Asks Raft to change the members from `old` to `target`, and keeps the outcome for retries.
     async fn run_change(
         self: Rc<Self>,
         old: Membership,
@@ -397,22 +443,16 @@ impl Members {
 
     /// Checks that the new voters would have a working majority, and that the current ones can make
     /// the change.
-    async fn check_majority(&self, voters: &BTreeSet<Server>) -> Result<(), NodeError> {
+    async fn check_majority(&self, new_voters: &BTreeSet<Server>) -> Result<(), NodeError> {
         let members = self.raft.members();
-        let servers = members.all().union(voters).copied().collect::<Vec<_>>();
-        let (ClusterHealth { up: healthy_servers, .. }, problems) =
-            self.check_health(servers).await;
+        let servers = members.all().union(new_voters).copied().collect::<Vec<_>>();
+        let (health, problems) = self.check_health(servers).await;
 
-        for (voters, verb) in [(members.voters(), "are"), (voters, "would be")] {
-            if !Membership::of(voters.iter().copied()).is_quorum(&healthy_servers) {
-                let reasons = voters.iter().filter_map(|voter| problems.get(voter).cloned());
-                return Err(NodeError::Invalid(format!(
-                    "the members {verb} {}, but {}, so there would be no working majority. Bring \
-                     the missing servers back first, or replace them",
-                    format_servers(voters),
-                    reasons.collect::<Vec<_>>().join(", and ")
-                )));
-            }
+        if !has_majority(members.voters(), &health) {
+            return Err(no_majority_error("the members are", members.voters(), &problems));
+        }
+        if !has_majority(new_voters, &health) {
+            return Err(no_majority_error("the members would be", new_voters, &problems));
         }
         Ok(())
     }
@@ -460,16 +500,21 @@ impl Members {
         }
     }
 
+    /// Returns why a responding server cannot count toward a majority: its disk is full, or it is a
+    /// voter that lags far behind this leader.
     fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {
         if free_bytes < Disk::MIN_FREE_BYTES {
             return Some(format!("{server} is out of disk space"));
         }
         let raft = &self.raft;
-        // Raft itself waits until new servers are up to date.
-        let is_voter = server != self.settings.me && raft.members().is_voter(server);
+        // Only another voter's lag counts: Raft itself waits until new servers are up to date.
+        let is_other_voter = server != self.settings.me && raft.members().is_voter(server);
         let matched = raft.heard().get(&server).map_or(0, |progress| progress.matched);
         let lag = raft.state().last_index.saturating_sub(matched);
-        (is_voter && lag > MAX_LAG).then(|| format!("{server} is {lag} entries behind"))
+        if is_other_voter && lag > MAX_LAG {
+            return Some(format!("{server} is {lag} entries behind"));
+        }
+        None
     }
 
     /// Whether a server was heard from recently.
@@ -485,6 +530,7 @@ impl Members {
     /// Removes absent servers that have a replacement. The cluster never shrinks below `size`.
     pub(crate) async fn replace_absent_members(self: Rc<Self>, size: usize) {
         let mut term: Term = 0;
+        // The number of consecutive checks that each absent voter has failed.
         let mut failures: BTreeMap<Server, u32> = BTreeMap::new();
 
         loop {
@@ -525,4 +571,25 @@ impl Members {
             }
         }
     }
+}
+
+/// Whether a majority of these voters is healthy.
+fn has_majority(voters: &BTreeSet<Server>, health: &ClusterHealth) -> bool {
+    Membership::of(voters.iter().copied()).is_quorum(&health.up)
+}
+
+/// Returns the error for voters without a healthy majority, with the problem of each. The message
+/// starts with `introduction` and the list of voters.
+fn no_majority_error(
+    introduction: &str,
+    voters: &BTreeSet<Server>,
+    problems: &BTreeMap<Server, String>,
+) -> NodeError {
+    let reasons: Vec<_> = voters.iter().filter_map(|voter| problems.get(voter).cloned()).collect();
+    NodeError::Invalid(format!(
+        "{introduction} {}, but {}, so there would be no working majority. Bring the missing \
+         servers back first, or replace them",
+        format_servers(voters),
+        reasons.join(", and ")
+    ))
 }

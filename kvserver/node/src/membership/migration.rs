@@ -1,5 +1,8 @@
 //! Migrates a cluster created by an earlier version to the store.
 //!
+//! The *lab service* is the key/value service of lab 3, which earlier versions ran. The *store* is
+//! the versioned store that replaces it.
+//!
 //! A downgrade is possible as long as the servers run the lab service, regardless of their version.
 //! To complete the upgrade, an operator finalizes it: the leader asks all members whether they can
 //! migrate, and appends a migration entry to the log. Once a server knows that this entry is
@@ -178,11 +181,15 @@ impl Migration {
         loop {
             let moved = self.peers.raft.moved();
             let state = self.peers.raft.state();
+
+            // Restart once the migration entry is committed.
             if (1..=state.commit_index).contains(&self.index.get()) {
                 sleep(GRACE_PERIOD).await;
                 return address_book.restart.notify_one();
             }
 
+            // A server that missed the commit gets no more entries from migrated servers, so it
+            // has to ask them.
             if state.leader_id.is_none() && self.peers_run_store().await {
                 return address_book.restart_as(NextStart::Service(Service::Store));
             }

@@ -1,4 +1,5 @@
-//! Permits to stop a server.
+//! Permits to stop a server. An operator asks for one before maintenance, so that servers that are
+//! stopped at about the same time cannot cost the cluster its majority.
 //!
 //! There is a delay between granting a permit and the server stopping, during which the server must
 //! count as stopped. The leader therefore records the permit on a majority, and the next leader

@@ -1,4 +1,8 @@
-//! Decides, on the leader, whether a server may be stopped.
+//! Decides, on the leader, whether a server may be stopped without costing the cluster its
+//! majority.
+//!
+//! A server that may be stopped gets a *permit*. It then counts as down in later decisions, until
+//! it restarts or the permit expires.
 
 use crate::membership::members::Members;
 use crate::peers::connections::RESPONSE_TIMEOUT;

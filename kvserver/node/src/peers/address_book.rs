@@ -1,4 +1,5 @@
-//! The addresses of the cluster's servers, and its initial members.
+//! The addresses of the cluster's servers, its initial members, and how far this server has got in
+//! becoming a member (its [`Stage`]).
 //!
 //! A server is identified by its ID. When it moves, it announces its new address, and the other
 //! servers spread that by gossip. New servers become known in the same way. Membership is separate:
@@ -382,7 +383,7 @@ impl AddressBook {
         known_address.iter().chain(configured).cloned().collect()
     }
 
-    /// Returns the one of these servers that has this address.
+    /// Returns the first of `servers` whose address leads to the same socket as `address`.
     pub(crate) async fn server_at(
         &self,
         address: &str,
@@ -439,8 +440,8 @@ impl AddressBook {
         if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
     }
 
-    /// Updates whether this server has been removed, according to its own log and to servers with a
-    /// longer log.
+    /// Updates whether this server has been removed, according to its own log and to the gossip of
+    /// servers with a longer log.
     pub(crate) fn update_removed(&self, raft: &Raft) {
         let state = raft.state();
         let is_member =

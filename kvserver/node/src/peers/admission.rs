@@ -5,6 +5,9 @@
 //! last known address is probed first. A refused server receives the reason and then stops
 //! participating in the cluster: see `returning.rs`.
 //!
+//! An *incarnation* is one start of a server. A *probe* connects to the addresses at which a server
+//! was last known, to find out whether an earlier incarnation still runs there.
+//!
 //! Invariants
 //! - As long as the server with the original disk responds, it remains the accepted instance, and
 //!   nothing is stored about the copy.
@@ -35,16 +38,17 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The timeouts for connecting to a former address and for the response. Links may be slow, and
-/// encryption needs several round trips.
+/// The timeout for connecting to a server's former address.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
+/// The timeout for the response at that address. Links may be slow, and encryption needs several
+/// round trips.
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handshake waits for a probe. The caller waits for one second in total, and then
 /// retries.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
-/// The interval between checks for a result.
+/// The interval between checks for a probe's result.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a positive result is valid.
+/// How long a probe's result is reused if it found no other incarnation.
 const RESULT_TTL: Duration = Duration::from_secs(10);
 /// How long a process that accepts connections but never responds can block a restarted server.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -131,8 +135,10 @@ impl Admission {
         self.disks.compare(server, identity, history).map(drop)
     }
 
-    /// Checks another server, and records its incarnation and the extension of its handshake.
-    /// `address` is the address that this server dialled, or `None` for an incoming connection.
+    /// Checks another server, and records its incarnation and the profiles that it has sent.
+    /// `extension` is the part of its handshake that [`extension_for`](Self::extension_for)
+    /// encodes. `address` is the address that this server dialled, or `None` for an incoming
+    /// connection.
     pub(crate) async fn admit(
         self: &Rc<Self>,
         server: Server,
@@ -142,12 +148,13 @@ impl Admission {
     ) -> Result<(), PeerRefusal> {
         let history: Option<DiskHistory> = decode(extension).ok();
         self.check(server, identity, history.as_ref(), address, PROBE_TIMEOUT).await?;
+        // Record nothing about a server that is only asking whether it may rejoin, or is excluded.
         if history.as_ref().is_some_and(|history| !history.is_participating) {
             return Ok(());
         }
         self.disks.accept(server, identity.into(), address)?;
 
-        // The members' profiles follow the history, except from earlier versions.
+        // The members' profiles follow the history in the extension. Earlier versions send none.
         let profiles = match decode::<(DiskHistory, _)>(extension) {
             Ok((_, profiles)) => profiles,
             Err(_) => {

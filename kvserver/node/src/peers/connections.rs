@@ -1,4 +1,9 @@
 //! The connections to the other servers.
+//!
+//! A server has a separate connection to each peer for each *purpose*, such as Raft or gossip,
+//! which the handshake names. Connections open on first use. [`Dialer`] creates them at startup,
+//! and [`Peers`] holds those that the server's own tasks use. While the server is not yet a full
+//! member, its [`Stage`] limits the purposes for which it may connect.
 
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
@@ -64,14 +69,14 @@ pub(crate) struct Peers {
     etcd_addresses: RefCell<BTreeMap<Server, Option<String>>>,
 }
 
-/// Whether the current request comes from another server. It is not forwarded again: that server
-/// finds the leader.
+/// Whether the current request was forwarded by another server. Such a request is never forwarded
+/// again; if this server is not the leader, the sender looks for the leader itself.
 pub(crate) fn is_forwarded() -> bool {
     incoming().is_some_and(|incoming| incoming.from.server().is_some())
 }
 
 impl Peers {
-    /// Returns an error only for this server itself, and for an invalid ID.
+    /// Returns the clients for a peer. Fails only for this server itself, and for an invalid ID.
     pub(crate) fn get(&self, server: Server) -> Result<&Peer, NodeError> {
         self.clients.get(&server).ok_or(NodeError::NoLeader)
     }
@@ -85,8 +90,9 @@ impl Peers {
             .filter_map(|member| Some((member, self.clients.get(&member)?)))
     }
 
-    /// Returns the leader if it is another server, to which the current request should be
-    /// forwarded.
+    /// Returns the leader to which the current request should be forwarded, or `None` if this
+    /// server is the leader. Fails if no leader is known, or if the request has been forwarded
+    /// already.
     pub(crate) fn remote_leader(&self) -> Result<Option<Server>, NodeError> {
         match self.raft.state().leader_id {
             Some(leader) if leader == self.me => Ok(None),
@@ -167,20 +173,23 @@ impl PeerConnector {
         }
     }
 
+    /// Opens a connection and performs the handshake.
     async fn dial(self: Rc<Self>) -> io::Result<Box<dyn Stream>> {
         let PeerConnector { hello, to, admission, attempts, metrics, .. } = &*self;
         if let Some(reason) = self.blocking_reason() {
             return Err(io::Error::new(ErrorKind::NotConnected, reason));
         }
 
+        // Each attempt tries the next of the server's possible addresses.
         let addresses = admission.address_book.addresses_of(*to);
-        let attempt = attempts.replace(attempts.get().wrapping_add(1));
+        let attempt = attempts.get();
+        attempts.set(attempt.wrapping_add(1));
         let address = addresses.get(attempt % addresses.len().max(1));
         let address =
             address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
 
         let result = system::connect(address).await;
-        // Other connections also go to servers that have left the cluster.
+        // Count only Raft's failures: other connections also go to servers that have left.
         if result.is_err() && hello.purpose == Purpose::StoreRaft {
             metrics.etcd.record_peer_failure(*to);
         }

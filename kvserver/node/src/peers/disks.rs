@@ -1,4 +1,5 @@
-//! Stores the disk identity and last accepted start of every peer; see `disk_history.rs`.
+//! Stores the disk identity and last accepted start of every peer. A restarted peer is compared
+//! with this record, to detect a disk that was wiped, rolled back or copied; see `disk_history.rs`.
 //!
 //! The file `disks` has one line per peer: its ID, its disk ID, how many times it has started from
 //! this disk, the random number of the last start, the address at which it was reached (`-` if
@@ -173,8 +174,9 @@ impl Disks {
         Err(format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into())
     }
 
-    /// Records that a server's log is committed and durable up to `index`. The server either
-    /// reported this for its current start or acknowledged it to this leader.
+    /// Records that a server's log is committed and durable up to `index`. If the server reported
+    /// this itself, `identity` is the start that sent the report, and reports from other starts are
+    /// ignored. It is `None` if this leader knows the index from the server's acknowledgements.
     pub(crate) fn confirm(&self, server: Server, identity: Option<DiskIdentity>, index: Index) {
         if let Some(record) = self.known_servers.borrow_mut().get_mut(&server)
             && identity.is_none_or(|identity| identity == record.identity)

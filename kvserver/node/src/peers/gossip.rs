@@ -39,7 +39,7 @@ impl Peers {
         let Ok(peer) = self.get(server) else { return };
         let request =
             peer.internal.gossip(context(), gossip(&self.admission.address_book, &self.raft));
-        // A former member is told the news, but not believed.
+        // Ignore the response of a former member, which is contacted only to learn of its removal.
         if let Ok(Ok(peer_gossip)) = timeout(RESPONSE_TIMEOUT, request).await
             && self.admission.is_peer(server)
         {

@@ -1,5 +1,5 @@
-//! What the cluster must respect about a server even while it is down: its memory quota, and the
-//! commands that it can decode. Both change only when it restarts.
+//! A server's *profile* is what the cluster must respect about it even while it is down: its memory
+//! quota, and the commands that it can decode. Both change only when it restarts.
 //!
 //! Servers exchange the profiles of all members in their handshakes, so a new member also learns of
 //! those that it has never met. They are stored in the file `profiles`.
@@ -13,7 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 const FILE: &str = "profiles";
-/// The kinds of commands in the first version that reported its disk's history.
+/// The number of command kinds that a server can decode if it sends its disk's history, but no
+/// profile.
 const KINDS_WITH_HISTORY: u32 = 8;
 
 /// Invariant: the encoding never changes, because handshakes contain it.
@@ -22,7 +23,7 @@ pub(crate) struct Profile {
     /// The number of the server's start to which this applies.
     pub(crate) start: u32,
     pub(crate) memory_quota: Option<u64>,
-    /// See [`Command::KINDS`].
+    /// The number of command kinds that the server can decode; see [`Command::KINDS`].
     pub(crate) command_kinds: u32,
 }
 
@@ -37,6 +38,7 @@ impl Profile {
 
 pub(crate) type ProfileTable = BTreeMap<Server, Profile>;
 
+/// The profiles that this server knows, including its own.
 pub(crate) struct Profiles {
     dir: DataDir,
     me: Server,

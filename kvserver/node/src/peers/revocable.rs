@@ -1,4 +1,6 @@
-//! A connection between servers whose other end can lose its rights.
+//! A connection that ends when the server at its other end loses its rights, because that server
+//! was removed or its certificate is no longer trusted. The handshake checks those rights only
+//! once, so this stream checks them again at every read.
 
 use labrpc::tcp::Stream;
 use real_tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -14,6 +16,7 @@ pub(crate) struct RevocableStream<F> {
     is_allowed: F,
     /// How long responses to earlier requests can still be sent.
     grace_period: Duration,
+    /// Runs during the grace period; `None` while the other server is allowed.
     close_timer: Option<Pin<Box<Sleep>>>,
 }
 

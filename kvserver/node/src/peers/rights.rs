@@ -1,6 +1,10 @@
 //! Decides what the holder of a server's certificate may do. Without TLS there are no certificates,
 //! and nothing to decide.
 //!
+//! A certificate stays valid after its server has been removed, so a valid certificate is not
+//! enough. An *applicant* is a server with an unused ID that has contacted this one, and has not
+//! been added yet.
+//!
 //! Invariants
 //! - A certificate has a server's rights only if it names a member, and has the key that this
 //!   member uses. An earlier server with the same ID therefore has none.
@@ -30,10 +34,10 @@ const APPLICANT_TTL: Duration = Duration::from_secs(300);
 pub(crate) enum PeerStatus {
     /// Everything.
     Member,
-    /// Everything, provided that it has restarted from the member's disk. Its key is new, and so is
-    /// its address.
+    /// Everything, provided that it has restarted from the member's disk. It has a new key, and the
+    /// member does not respond at its known address, so the member may have moved.
     Moved,
-    /// Only what joining takes.
+    /// Only the requests that it needs to join.
     Applicant,
     /// Nothing.
     Outsider,
@@ -60,12 +64,19 @@ impl Admission {
 
     /// Whether a server may take part in the protocols between servers.
     pub(crate) fn is_peer(&self, server: Server) -> bool {
-        self.tls.is_none()
-            // A leader that removes itself leads until the change is committed.
-            || self.raft.get().is_some_and(|raft| raft.state().leader_id == Some(server))
-            || self.members().contains(&server)
-            // The log does not say who the members are yet.
-            || (matches!(self.address_book.stage(), Stage::New | Stage::Joining) && self.address_book.is_known(server))
+        if self.tls.is_none() {
+            return true;
+        }
+
+        // A leader that removes itself leads until the change is committed.
+        let is_leader = self.raft.get().is_some_and(|raft| raft.state().leader_id == Some(server));
+        if is_leader || self.members().contains(&server) {
+            return true;
+        }
+
+        // While this server is new, its log does not say who the members are.
+        matches!(self.address_book.stage(), Stage::New | Stage::Joining)
+            && self.address_book.is_known(server)
     }
 
     /// Whether an ID has ever been used. The settings may list servers that have not joined yet.
@@ -84,8 +95,8 @@ impl Admission {
         is_first_or_retry && certificate.is_valid_for(&server_name(server))
     }
 
-    /// Remembers a server that may join, because its ID soon counts as used. Returns whether it
-    /// may.
+    /// Returns whether this certificate may add this server. If so, remembers the server as an
+    /// applicant, so that it can still retry once its ID counts as used.
     pub(crate) fn accept_applicant(&self, server: Server, certificate: &PeerCertificate) -> bool {
         let may_join = self.may_join(server, certificate);
         if may_join {
@@ -108,8 +119,8 @@ impl Admission {
         (1..=u8::MAX).any(|id| self.may_join(Server(id), certificate))
     }
 
-    /// Judges the certificate of a caller that claims to be this server, and whose certificate has
-    /// that name.
+    /// Decides what a caller may do that claims to be `server`. Its certificate must already have
+    /// been checked to name that server.
     pub(crate) async fn peer_status(
         &self,
         server: Server,
@@ -123,12 +134,13 @@ impl Admission {
             };
         }
 
-        // Accept the known key, or any key if none is known. For another one, ask the member.
+        // Accept the member's known key, or any key if none is known.
         let key = certificate.key();
         if self.roster.key(server).is_none_or(|known| known == key) {
             return PeerStatus::Member;
         }
 
+        // The member may have a new key, so check which one it presents at its address.
         match self.discover_key(server).await {
             Some(actual) if actual == key => PeerStatus::Member,
             Some(_) => PeerStatus::Outsider,
@@ -141,6 +153,7 @@ impl Admission {
         self.tls.as_ref().and_then(|tls| tls.key()) == Some(certificate.key())
     }
 
+    /// Returns the members for whose names a certificate is valid.
     fn members_in_certificate(
         &self,
         certificate: &PeerCertificate,
@@ -166,6 +179,7 @@ impl Admission {
         self.is_known_member(certificate)
     }
 
+    /// Fetches the key that a server presents at its address, and stores it.
     async fn discover_key(&self, server: Server) -> Option<KeyId> {
         let key = self.fetch_certificate(server).await?.key();
         self.roster.set_key(server, &key);

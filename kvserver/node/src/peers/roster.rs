@@ -1,5 +1,9 @@
-//! What a server remembers about who its members are, beyond its own log: what other members have
-//! reported, and the key that each server uses. Both are stored in the file `roster`.
+//! What a server remembers about the cluster's members beyond its own log: the members that other
+//! servers have reported, and the TLS key that each server uses. Both are stored in the file
+//! `roster`.
+//!
+//! With TLS, a server accepts connections only from members. Its own log may be too old to name
+//! them all, so it also believes the newest report from another member.
 
 use crate::storage::directory::DataDir;
 use kv_cluster::tls::KeyId;
@@ -49,13 +53,15 @@ impl Roster {
         })
     }
 
-    /// Returns the members according to the newest information. Both count if it is unclear which
-    /// is newer.
+    /// Returns the members according to this server's log or the newest report, whichever is newer.
+    /// If that is unclear, returns the members of both.
     pub(crate) fn members(&self, mut local: LocalView) -> BTreeSet<Server> {
         let Report { index, members } = &self.state.borrow().newest;
+        // A report from beyond the end of the log replaces the log's members.
         if *index > local.last_index {
             local.members.clear();
         }
+        // A report counts unless this server has committed later entries.
         if *index >= local.commit_index {
             local.members.extend(members);
         }
@@ -65,6 +71,7 @@ impl Roster {
     /// Records the members according to a member with this commit index.
     pub(crate) fn report(&self, index: Index, mut members: BTreeSet<Server>) {
         let mut state = self.state.borrow_mut();
+        // Two reports with the same index may differ in an uncommitted change, so keep both.
         if index == state.newest.index {
             members.extend(&state.newest.members);
         }

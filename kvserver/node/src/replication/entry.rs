@@ -1,4 +1,7 @@
 //! The encoding of requests as log entries.
+//!
+//! A *replica* is a server's copy of the replicated state machine. Its log may also contain entries
+//! of the lab service, which earlier versions ran; the first byte tells the two apart.
 
 use crate::replication::RequestId;
 use labrpc::{decode, encode};

@@ -8,8 +8,8 @@
 //!   A renewal succeeds only after a quorum has confirmed the leader, so any later leader starts
 //!   its timers after the renewal.
 //! - An expiry ends only the lease that was timed, never a later one with the same ID. The entry
-//!   names just the ID, and earlier versions must be able to execute it, so the leader keeps grants
-//!   of that ID from getting ahead of it.
+//!   names just the ID, and earlier versions must be able to execute it, so the leader delays new
+//!   grants of that ID until the expiry entry is in the log.
 
 use crate::replication::pacer::STEP;
 use crate::replication::rpc::NotAccepted;
@@ -127,6 +127,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     ) -> Self {
         let deadlines = RefCell::default();
         let reserved_ids: Rc<RefCell<BTreeSet<LeaseId>>> = Rc::default();
+        // Make the replica turn away grants of reserved IDs. Their senders retry.
         replica.set_delay_check({
             let reserved_ids = reserved_ids.clone();
             move |command| {
@@ -157,7 +158,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         self.replica.with_log(|log| log.machine.as_mut().store.lease_ttl(lease))
     }
 
-    /// Runs until the server stops. Only the leader keeps timers.
+    /// Expires leases until the server stops. Only the leader keeps timers, and it starts them once
+    /// a quorum has confirmed it in its term.
     async fn track_expiry(&self) {
         loop {
             self.host.sleep_until(self.host.now() + CHECK_INTERVAL).await;
@@ -204,7 +206,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
-    /// Resets a lease's TTL and returns it in seconds.
+    /// Resets a lease's TTL and returns it in seconds; 0 if the lease does not exist or is
+    /// expiring.
     fn reset_ttl(&self, lease: LeaseId) -> i64 {
         let deadlines = &mut *self.deadlines.borrow_mut();
         match self.granted_ttl(lease) {
@@ -246,8 +249,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
 
         self.reserved_ids.borrow_mut().clear();
-        // These entries may still be committed, so their leases cannot be renewed. Try again at the
-        // next check.
+        // Make the leases that still exist due again at the next check. They remain marked as
+        // expiring, and cannot be renewed, because their expiry entries may still be committed.
         for lease in still_expiring() {
             self.deadlines.borrow_mut().set(lease, self.host.now());
         }
@@ -303,6 +306,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let Shared { me, host, replica, peers, .. } = &**self;
         let attempts = async {
             loop {
+                // Call the leader, if one is known. Give up if Raft's state changes meanwhile.
                 let leader = replica.raft().state().leader_id;
                 let remote = leader.and_then(|leader| peers.get(&leader).cloned());
                 let is_reachable = leader == Some(*me) || remote.is_some();

@@ -1,5 +1,11 @@
 //! Shares the server's thread and memory among large reads, so that they cannot starve Raft.
 //!
+//! A long read works in *steps* of a bounded number of keys. Before each step but the first, it
+//! waits for a *turn*. The pacer grants a few turns at a time, and lets other tasks run in between.
+//!
+//! The pacer also bounds the memory for large results: only a few are *collected* (built) at a
+//! time, and none while too many finished results are still *unsent* to their clients.
+//!
 //! Decision: long work waits in one queue before each step. Reason: the delay for Raft does not
 //! grow with the number of readers. Rejected: `yield_now` alone, after which every reader runs.
 
@@ -19,8 +25,8 @@ const TURNS_PER_ROUND: usize = 8;
 pub(crate) const LARGE_RESULT: usize = 4_096;
 /// The maximum number of large results that are collected at a time.
 const MAX_COLLECTORS: usize = 2;
-/// No large result is collected while the results that wait for their clients take this much, or
-/// as much as one result may.
+/// The size of unsent results at which no further large result is collected. If `max_result_bytes`
+/// is lower, that is the limit instead.
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 
 /// Hands out turns. A turn allows one step of a long read, after which it must queue up again.
@@ -31,6 +37,7 @@ pub(crate) struct Pacer {
     collectors: Semaphore,
     /// The size of the results that wait for their clients.
     unsent_bytes: Rc<Cell<usize>>,
+    /// The maximum size of the pairs or events in one result.
     max_result_bytes: Cell<usize>,
 }
 
@@ -86,8 +93,9 @@ impl Pacer {
         let _ = turn.await;
     }
 
-    /// Like `turn`, for a caller that collects pairs or events. If they will be a large
-    /// result, it also waits for memory, and keeps `permit` until the result is complete.
+    /// Like `turn`, for a caller that collects pairs or events. If the result will be large, first
+    /// waits for one of the collectors' permits, and for memory. The permit is stored in `permit`,
+    /// which the caller keeps until its result is complete.
     pub(crate) async fn collect<'a>(
         &'a self,
         is_large: bool,
@@ -102,13 +110,15 @@ impl Pacer {
         self.turn().await;
     }
 
-    /// Accounts for a result of `count` items. A single result never uses up the whole limit.
+    /// Counts a result of `count` items as unsent, until the returned guard is dropped. It counts
+    /// for at most half the limit, so that one slow client cannot block all others.
     pub(crate) fn unsent<T>(&self, count: usize) -> Unsent {
         let bytes = (count * size_of::<T>()).min(self.max_unsent_bytes() / 2);
         self.unsent_bytes.set(self.unsent_bytes.get() + bytes);
         Unsent { total: self.unsent_bytes.clone(), bytes }
     }
 
+    /// Whether the unsent results have reached their limit.
     pub(crate) fn is_full(&self) -> bool {
         self.unsent_bytes.get() >= self.max_unsent_bytes()
     }

@@ -1,5 +1,7 @@
-//! Tells idle watchers to check their permission again, so that they end soon after they lose it.
-//! They check it before every event in any case.
+//! Wakes idle watchers after a change to users or roles, so that they check their permission again.
+//!
+//! A watcher is a client's subscription to changes of keys. It checks its permission before every
+//! event in any case, but without events it would stay open long after it has lost the permission.
 //!
 //! Decision: only the watchers of affected users are woken, a few at a time. Rejected: waking all
 //! after every change, which keeps Raft waiting for about 4 µs per watcher.
@@ -11,9 +13,10 @@ use tokio::sync::oneshot;
 /// The name of a user, or `None` for all other callers.
 type Name = Option<String>;
 
-/// A watcher is woken by dropping its sender.
+/// The watchers to wake, each as the sender of a channel. Dropping the sender wakes the watcher.
 #[derive(Debug, Default)]
 pub(crate) struct Rechecks {
+    /// The watchers that are not scheduled, by their user.
     by_user: BTreeMap<Name, Vec<oneshot::Sender<()>>>,
     /// The watchers that are scheduled to be woken.
     due: Vec<oneshot::Sender<()>>,
@@ -23,7 +26,8 @@ impl Rechecks {
     /// Returns a channel that closes when the caller may have lost a permission.
     pub(crate) fn subscribe(&mut self, caller: &Caller) -> oneshot::Receiver<()> {
         let watchers = self.by_user.entry(caller.name().map(str::to_owned)).or_default();
-        // Before the list grows, remove the watchers that have ended.
+        // Before the list grows, remove the watchers that have ended. Then leave room for as many
+        // again, so that this scan stays rare.
         if watchers.len() == watchers.capacity() {
             watchers.retain(|watcher| !watcher.is_closed());
             watchers.reserve(watchers.len());

@@ -107,6 +107,7 @@ struct State<M: Machine> {
     incarnation: u64,
     /// A random offset, so that two runs that follow the same earlier run get different numbers.
     jitter: u64,
+    /// The number of the last request that this server accepted.
     last_number: u64,
     /// The requests that this server has accepted but not answered.
     waiters: BTreeMap<u64, proposals::Waiter<M::Answer>>,
@@ -116,14 +117,14 @@ struct State<M: Machine> {
 enum Outcome<A> {
     Answer(A),
     Failed(RequestError),
-    /// It was not executed, because the cluster knows of a higher-numbered run of this server,
-    /// whose clock may have been ahead at the time.
+    /// The request was not executed, because the cluster knows of a higher-numbered run of this
+    /// server, whose clock may have been ahead at the time. It must be submitted with a new ID.
     Outdated,
 }
 
 impl<A> Outcome<A> {
-    /// It was executed, but this server received its effect through a snapshot, so the response is
-    /// lost.
+    /// The request may have been executed, but this server received that part of the log as a
+    /// snapshot, so it has no response.
     const LOST: Self = Outcome::Failed(RequestError::Unknown);
 }
 
@@ -135,6 +136,8 @@ impl<M: Machine> State<M> {
         RequestId { server: me.0, start: self.incarnation, number, answered_below }
     }
 
+    /// Applies a committed entry or a snapshot from Raft, and answers the waiting requests that it
+    /// completes.
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
@@ -163,8 +166,8 @@ impl<M: Machine> State<M> {
 
                 let last_start = self.log.executed.last_incarnation(me.0);
                 if last_start > self.incarnation {
-                    // Some requests may have been executed before the server that took the snapshot
-                    // learned of that run.
+                    // The snapshot knows a higher-numbered run of this server. Waiting requests may
+                    // have been executed before that run appeared, so their outcome is unknown.
                     return self.start_new_incarnation(me, || Outcome::LOST);
                 }
 
@@ -181,7 +184,7 @@ impl<M: Machine> State<M> {
     }
 
     /// Starts a new run, because the other servers know of a higher-numbered run of this server and
-    /// refuse requests from the current one.
+    /// refuse requests from the current one. All waiting requests end with `outcome`.
     fn start_new_incarnation(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
         self.incarnation = self.log.executed.last_incarnation(me.0) + 1 + self.jitter;
         // The other pending requests' entries will be refused too. Requests that were executed have
@@ -281,7 +284,8 @@ impl<M: Machine> Replica<M> {
         let _ = self.delay_check.set(Box::new(must_wait));
     }
 
-    /// Confirms reads through log entries from now on.
+    /// Confirms leadership for reads by committing an empty log entry from now on, instead of
+    /// asking Raft. Needed if Raft does not implement reads (lab 3A).
     pub fn confirm_by_entries(&self) {
         self.confirms_by_entries.set(true);
     }
@@ -425,7 +429,7 @@ impl<M: Machine> Replica<M> {
             if self.executed_index() >= index {
                 return;
             }
-            // Raft's own entries wake no task.
+            // Also poll, because Raft's own entries advance the index without a notification.
             select(pin!(executed), self.host.sleep_until(self.host.now() + RETRY_DELAY)).await;
         }
     }

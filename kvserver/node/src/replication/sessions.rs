@@ -1,6 +1,10 @@
 //! Operations of the unversioned protocol, in which keys and values are text and a key with an
 //! empty value does not exist.
 //!
+//! A client of this protocol numbers its operations, and may retry one on another server. Its
+//! *session* is its last write with the outcome, by which a retry is recognized. While
+//! authentication is enabled, each user has a separate table of sessions.
+//!
 //! Invariant: they have the same effects as in earlier versions, so existing logs and clients
 //! remain valid.
 

@@ -3,6 +3,14 @@
 //! The server thread only collects references to keys and values, and another thread encodes and
 //! writes them. A snapshot therefore needs memory for only a few parts, regardless of the store's
 //! size.
+//!
+//! The stream starts with `MAGIC`. Each `Content` follows as its length (8 bytes, little-endian)
+//! and its postcard encoding: first the head, then metadata and users if there are any, then the
+//! keys.
+//!
+//! All versions of a key are in one `Content`. A key with too many versions to collect at once has
+//! a *long history*: its `Content` is produced as several [`Part`]s, which are written back to
+//! back.
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{
@@ -36,10 +44,12 @@ pub fn is_store_snapshot(first_bytes: &[u8]) -> bool {
 pub struct Part(Unencoded);
 
 enum Unencoded {
+    /// No output. The call that returned it only made progress in the store.
     Nothing,
     Content(Box<Content>),
     /// The start of a [`Content::Keys`] with a single key, whose versions follow in other parts.
     LongHistory(LongHistory),
+    /// The next versions of that key.
     Versions(Vec<Version>),
 }
 
@@ -152,15 +162,18 @@ impl SnapshotParts {
         let versions = versions.ok_or_else(replaced_error)?;
 
         let part = match history.written {
+            // All versions have been measured, so the length can be written.
             None if versions.is_empty() => {
                 history.written = Some(0);
                 Unencoded::LongHistory(history.clone())
             }
+            // First pass: measure the versions.
             None => {
                 history.count += versions.len();
                 history.bytes += versions.iter().map(encoded_size).sum::<usize>();
                 Unencoded::Nothing
             }
+            // Second pass: write them.
             Some(written) => {
                 history.written = Some(written + versions.len());
                 Unencoded::Versions(versions)
@@ -273,6 +286,8 @@ impl<R: Read> PartReader<R> {
         }
     }
 
+    /// Decodes a [`Content::Keys`] into `builder`, one version at a time. Fails with `OutOfMemory`
+    /// once the store exceeds `max_bytes`.
     fn decode_keys(&mut self, builder: &mut StoreBuilder, max_bytes: u64) -> io::Result<()> {
         let (_tag, key_count): (u8, usize) = self.decode()?;
         for _ in 0..key_count {

@@ -1,4 +1,7 @@
 //! The versioned store as a replicated state machine.
+//!
+//! Besides the store's own commands, the machine executes the *unversioned protocol*: the get, put,
+//! append, delete and compare-and-swap of the labs, which know no revisions.
 
 use crate::replication::pacer::FIRST_STEP;
 use crate::replication::rechecks::Rechecks;
@@ -11,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
-/// The limit with which a command builds no results.
+/// The value of `max_result_bytes` for a command whose results no client is waiting for.
 pub(crate) const NO_RESULTS: usize = 0;
 
 /// A log entry for the store.
@@ -115,10 +118,12 @@ pub struct StoreMachine {
     pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
+    /// The watchers to wake when their permissions may have changed.
     pub(crate) rechecks: Rechecks,
     /// The leases that were granted or revoked since their timers were last updated.
     pub(crate) changed_leases: Vec<LeaseId>,
-    /// The store that a snapshot has replaced. Dropping it would block the server's thread.
+    /// The store that a snapshot has replaced, until a background task frees it. Dropping it at
+    /// once would block the server's thread.
     pub(crate) replaced_store: Option<Box<Store>>,
 }
 
@@ -145,8 +150,8 @@ impl StoreMachine {
         self.execute_as(&Caller::Anonymous, term, entry, max_result_bytes)
     }
 
-    /// Checks the permissions here, in the order of the log, so that no write follows the
-    /// revocation of its permission.
+    /// Executes an entry with a caller's permissions. They are checked here, in the order of the
+    /// log, so that no write follows the revocation of its permission.
     fn execute_as(
         &mut self,
         caller: &Caller,

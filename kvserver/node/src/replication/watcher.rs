@@ -3,6 +3,9 @@
 //! A watcher has no buffer: it reads the store's history from its current position, so a slow
 //! watcher uses no memory and blocks nothing. If the history that it needs has been compacted, it
 //! gets an error.
+//!
+//! A long *scan* of the history runs in steps, and pauses after each so that other tasks can run. A
+//! watcher that has caught up stops scanning, and waits for the store's notification instead.
 
 use crate::replication::pacer::{FIRST_STEP, STEP};
 use crate::replication::{Machine, Replica, StoreMachine};
@@ -64,15 +67,18 @@ impl Watcher {
         M: Machine + AsMut<StoreMachine>,
     {
         match self.notification.as_mut().map(oneshot::Receiver::try_recv) {
+            // None of the keys has changed, so skip past the store's current revision.
             Some(Err(TryRecvError::Empty)) => {
                 let last = replica.with_log(|log| log.machine.as_mut().store.revision());
                 // This server may be behind the one that delivered the previous events.
                 self.next_revision = self.next_revision.max(last + 1);
             }
+            // The first change to one of the keys is at this revision.
             Some(Ok(revision)) => {
                 self.next_revision = self.next_revision.max(revision);
                 self.notification = None;
             }
+            // The store was replaced, or the watcher has not caught up.
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
         self.next_revision
@@ -163,6 +169,8 @@ impl Watcher {
     ) -> Result<Option<Vec<Event>>, CommandError> {
         store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
         self.recheck.get_or_insert_with(|| rechecks.subscribe(&self.caller));
+
+        // A watcher that is still waiting for its notification has nothing to read.
         if self.notification.is_some() {
             return Ok(Some(Vec::new()));
         }

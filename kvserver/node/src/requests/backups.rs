@@ -1,4 +1,8 @@
 //! Backups in progress, which clients fetch in parts.
+//!
+//! A backup is a snapshot of the store at one revision, encoded a little at a time as the client
+//! asks for it. Until it ends, the store cannot free the revisions that it needs, so backups are
+//! limited in number and abandoned when idle.
 
 use crate::replication::SnapshotParts;
 use crate::requests::store_server::StoreServer;
@@ -11,7 +15,8 @@ use tokio::time::Instant;
 
 /// The timeout after which an inactive backup is abandoned.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same, while the backup keeps a full store from freeing compacted revisions.
+/// The shorter timeout that applies while the backup keeps a full store from freeing compacted
+/// revisions.
 const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a part in bytes.
 const MAX_PART_BYTES: usize = 1 << 20;
@@ -35,6 +40,7 @@ struct Backup {
 }
 
 impl Backup {
+    /// Moves pieces to `unsent_bytes` until they fill a part, or none are left.
     fn encode_pieces(&mut self) {
         while self.unsent_bytes.len() < MAX_PART_BYTES
             && let Some(piece) = self.pieces.next()
@@ -44,7 +50,7 @@ impl Backup {
     }
 }
 
-/// The backups in progress.
+/// The backups in progress, by their ID.
 #[derive(Default)]
 pub(crate) struct Backups(RefCell<BTreeMap<u64, Backup>>);
 

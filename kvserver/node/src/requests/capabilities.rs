@@ -1,5 +1,8 @@
 //! Determines which commands all members of the cluster can decode.
 //!
+//! Each version can decode a certain number of command *kinds*, and new versions only add kinds. A
+//! server reports its number in its *profile*, which is part of its handshake.
+//!
 //! Invariant: a command introduced in this version is appended to the log only when no member runs
 //! an earlier version, which would halt on that entry.
 
@@ -14,16 +17,18 @@ impl Router {
     /// Rejects a command if any member might not support it. A member that is down counts with the
     /// version that it last ran.
     pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
+        // Nothing needs checking if the store's contents prove that all members know this kind.
         let kinds = command.needs();
         if kinds <= self.store()?.with_store(kv_store::Store::proven_kinds) {
             return Ok(());
         }
 
-        // Any call opens a connection if there is none, and its handshake has the profile.
-        let unconfirmed = self.members_without(kinds);
+        // Refresh the profiles of the doubtful members. The status is not needed, but asking for it
+        // opens a connection if there is none, and the handshake carries the profile.
+        let unconfirmed = self.members_not_supporting(kinds);
         join_all(unconfirmed.into_iter().map(|member| self.peers.status(member))).await;
 
-        let unconfirmed = self.members_without(kinds);
+        let unconfirmed = self.members_not_supporting(kinds);
         if unconfirmed.is_empty() {
             return Ok(());
         }
@@ -35,7 +40,7 @@ impl Router {
     }
 
     /// Returns the members that are not known to decode this many kinds of commands.
-    fn members_without(&self, kinds: u32) -> Vec<Server> {
+    fn members_not_supporting(&self, kinds: u32) -> Vec<Server> {
         let profiles = &self.peers.admission.profiles;
         let mut members = Vec::from_iter(self.engine.raft().members().all());
         members.retain(|member| profiles.get(*member).is_none_or(|it| it.command_kinds < kinds));

@@ -1,5 +1,9 @@
 //! Whether the disk and the memory have space for more writes.
 //!
+//! Each server may have a *memory quota*: the maximum size of the store's data, including its
+//! history. Every server stores all the data, so the lowest quota of any member limits the whole
+//! cluster.
+//!
 //! Invariant: the leader refuses a write before it appends it. An entry in the log is always
 //! applied, so servers with different quotas still have the same state.
 //!
@@ -24,11 +28,13 @@ pub(crate) struct MemberQuota {
     pub(crate) server: Server,
 }
 
-/// The limits of one server. `bytes` is always the size of its data.
+/// The limits of one server. In all methods, the parameter `bytes` is the current size of the
+/// store's data.
 pub(crate) struct Capacity {
     me: Server,
     wal: Wal,
     metrics: Arc<Metrics>,
+    /// This server's memory quota in bytes; `u64::MAX` if it has none.
     quota: u64,
     /// The limit for the waiting writes, and separately for the uncommitted entries.
     pub(crate) queue_bytes: u64,
@@ -87,20 +93,24 @@ impl Capacity {
             return true;
         }
         self.report(bytes);
+
+        // A full store accepts commands that free space. If the disk has space, it also accepts
+        // metadata, so that the servers can still change members and certificates.
         let entry = Entry::decode(command);
-        // The servers must still be able to change members and certificates.
         let is_metadata = matches!(entry.request(), Entry::Command(Command::SetMetadata { .. }));
         entry.frees_space() || (is_metadata && !is_disk_full)
     }
 
-    /// Whether the memory can hold the data twice. A full store is slightly above its quota.
+    /// Whether the memory can hold the data twice. Writes that were accepted before the quota was
+    /// reached can take a full store slightly above it, so this allows a margin.
     pub(crate) fn has_space_for_copy(&self, bytes: u64) -> bool {
         bytes <= self.quota.saturating_add(2 * self.queue_bytes)
     }
 
     /// Returns the memory that is left for a snapshot's data or for a list of all versions.
+    /// Together with the store, they may take twice the quota, plus a margin for writes in
+    /// progress.
     pub(crate) fn spare_bytes(&self, bytes: u64) -> u64 {
-        // A full store is slightly above its quota.
         let limit = self.quota.saturating_mul(2).saturating_add(self.queue_bytes);
         limit.saturating_sub(bytes)
     }

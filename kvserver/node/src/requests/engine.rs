@@ -1,7 +1,8 @@
 //! The entry point for key/value requests: refuses writes while the disk is nearly full, passes the
 //! rest to the service that this server runs, and records their metrics.
 //!
-//! A cluster keeps its initial service until it [migrates to the
+//! That service is either the versioned store or the lab service, which students write in lab 3. A
+//! cluster keeps its initial service until it [migrates to the
 //! store](crate::membership::migration).
 
 use crate::replication::RequestError;

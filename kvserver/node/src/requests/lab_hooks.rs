@@ -1,5 +1,8 @@
 //! Connects the lab service's state machine to the server's metrics, snapshot files and size
 //! limits.
+//!
+//! The lab service is the key/value service that students write in lab 3. It knows nothing of these
+//! concerns, so the server adds them through hooks.
 
 use crate::storage::disk_machine::{DiskMachine, NextSnapshot};
 use crate::storage::meter::Meter;
@@ -53,9 +56,10 @@ fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCa
     let KvCall::Append { key, value } = &request.call else { return None };
     let current = machine.keys().get(key)?;
     let is_oversized = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
-    is_oversized.then(|| KvCall::Cas {
-        key: key.clone(),
-        from: format!("{current}?"),
-        to: String::new(),
-    })
+    if !is_oversized {
+        return None;
+    }
+
+    // Expect a value that differs from the current one, so that the swap always fails.
+    Some(KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
 }

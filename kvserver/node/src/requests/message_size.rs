@@ -11,6 +11,7 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Refuses an answer that the client's protocol cannot carry. HTTP and etcd's API have no limit.
 pub(super) fn check_message_size(answer: &Answer) -> Result<(), NodeError> {
+    // Only requests in the servers' own protocol arrive through labrpc.
     let is_native = labrpc::incoming().is_some();
     if !is_native || serialized_size(answer).is_ok_and(|bytes| bytes <= MAX_MESSAGE_BYTES) {
         return Ok(());

@@ -1,4 +1,5 @@
-//! JSON values that are replicated as metadata of the store.
+//! JSON values that are replicated as *metadata* of the store: named values next to the keys, in
+//! which servers keep their own state, such as announced members.
 
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_cluster::protocol::{NodeError, StoreResult};
@@ -8,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 /// A replicated value. The default is not stored.
 pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
+    /// The name under which the value is stored.
     const NAME: &str;
 
     /// Returns the value that this server has applied.
@@ -17,7 +19,8 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
             .unwrap_or_default()
     }
 
-    /// Changes the value atomically. `change` is called again if another server was faster.
+    /// Changes the value atomically, with a compare-and-swap that `execute` sends through the log.
+    /// `change` is called again if another update came first.
     async fn update<M: Machine + AsMut<StoreMachine>, T, E: From<NodeError>>(
         replica: &Replica<M>,
         execute: impl AsyncFn(Command) -> StoreResult<Answer>,
@@ -29,11 +32,12 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
             let result = change(&mut value)?;
 
             let json = serde_json::to_vec(&value).expect("the keys of the maps are text");
-            let to = (value != Self::default()).then(|| json.into());
+            let to = if value == Self::default() { None } else { Some(json.into()) };
             if from == to {
                 return Ok(result);
             }
 
+            // The command reports success like a transaction: `true` if the value was still `from`.
             let command = Command::SetMetadata { name: Self::NAME.to_owned(), from, to };
             let answer = execute(command).await?;
             if answer.is_ok_and(|answer| matches!(answer.done, Done::Txn(true, _))) {

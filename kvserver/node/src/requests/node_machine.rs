@@ -1,4 +1,8 @@
 //! The state machine of a real server: the store, or the lab service until the store replaces it.
+//!
+//! The lab service is the key/value service of lab 3, which earlier versions ran. A log may begin
+//! with its entries; a *migration entry* then converts its data to the store. This machine executes
+//! both kinds of entries, and adds metrics and tracing.
 
 use crate::replication::{
     Entry, EntryResult, Log, LogEntry, Machine, NO_RESULTS, StoreMachine, decode_entry,
@@ -35,9 +39,10 @@ pub(crate) struct NodeMachine {
     pub(crate) meter: Rc<Meter>,
     pub(crate) next_snapshot: NextSnapshot,
     pub(crate) recorder: Recorder,
-    /// See [`Capacity`](crate::requests::capacity::Capacity).
+    /// The maximum size of the pairs in the response to one command.
     pub(crate) max_result_bytes: usize,
-    /// Whether requests without a session are recorded.
+    /// Whether the trace also records requests from clients without a session, which do not number
+    /// their operations.
     pub(crate) traces_requests: bool,
 }
 
@@ -62,6 +67,9 @@ impl Machine for NodeMachine {
 
     fn skip(&mut self, entry: LogEntry<'_>) {
         self.migrate(entry.bytes);
+
+        // The replica skips the lab service's entries, because they have no request ID. Execute
+        // them here: on the lab service before the migration, and on the store after it.
         if let Epoch::Lab(machine) = &mut self.epoch {
             kvserver::replay(machine, entry.bytes);
         } else if let Some(request) = lab_request(entry.bytes) {
@@ -118,7 +126,8 @@ impl NodeMachine {
         }
     }
 
-    /// Updates the gauges. One tells the listeners whether clients need a certificate.
+    /// Updates the gauges. The listeners read `auth_enabled` to decide whether clients need a
+    /// certificate.
     fn publish_gauges(&self) {
         self.meter.metrics.etcd.leases.set(self.store.store.lease_count() as i64);
         self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
@@ -160,6 +169,8 @@ impl NodeMachine {
         max_result_bytes: usize,
     ) -> EntryResult {
         let started_at = Instant::now();
+
+        // Note what the metrics and the trace need, because executing the entry consumes it.
         let kind = match entry.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
@@ -171,9 +182,12 @@ impl NodeMachine {
             _ => None,
         };
 
+        // Wake the task that frees compacted revisions.
         if let Entry::Command(kv_store::Command::Compact(_)) = entry.request() {
             self.meter.compaction.notify_one();
         }
+
+        // Execute the entry, and count the leases that it has granted or ended.
         let is_own_expiry = matches!(entry, Entry::Expiry { .. }) && self.meter.is_leader.get();
         let lease_count = self.store.store.lease_count();
         let revision = self.store.store.revision();

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 const MAX_WATCH_TIME: Duration = Duration::from_secs(5);
 
 impl Router {
+    /// Executes a get, put or other operation of the labs' protocol, on either service.
     pub(crate) async fn operate_as(
         &self,
         caller: &Caller,
@@ -28,6 +29,8 @@ impl Router {
         }
         let Router { host, engine, client_ids, .. } = self;
         let result = operate(engine, host, client_ids, caller, call).await;
+
+        // The service reports a full disk as `Busy`. Tell the client the real reason.
         if result == Err(NodeError::Busy) && Box::pin(self.is_leader_full()).await {
             Err(NodeError::NoSpace)
         } else {
@@ -35,6 +38,7 @@ impl Router {
         }
     }
 
+    /// Executes one of the store's commands, provided that all members can decode it.
     pub(crate) async fn execute_as(
         &self,
         caller: &Caller,

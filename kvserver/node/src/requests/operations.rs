@@ -1,5 +1,10 @@
 //! Operations from programs that have no session. This server acts as the client on their behalf.
 //!
+//! A *session* is a client ID with increasing operation numbers, by which the state machine
+//! recognizes a retry. For the lab service, this server runs each operation under one of its own
+//! IDs; the store numbers requests itself. The server also assigns IDs to clients that keep their
+//! own sessions.
+//!
 //! Invariant: each client ID has at most one operation in progress, and its operation numbers
 //! increase even if the ID changes owner, so no operation is mistaken for a retry of another.
 
@@ -38,7 +43,7 @@ pub(crate) struct ClientIds {
     /// The position of the next ID in `clients`. Starts at a random value.
     next_client_position: Cell<u32>,
     /// The position of the next ID in `server`. Starts at a random value.
-    next_id_position: Cell<u32>,
+    next_server_position: Cell<u32>,
     /// This server's idle IDs.
     idle_ids: RefCell<Vec<ClientIdLease>>,
     /// IDs returned by clients, each with its last operation number.
@@ -53,7 +58,7 @@ impl ClientIds {
         };
         ClientIds {
             next_client_position: random_position(&clients),
-            next_id_position: random_position(&server),
+            next_server_position: random_position(&server),
             clients,
             server,
             idle_ids: RefCell::default(),
@@ -91,7 +96,7 @@ impl ClientIds {
         if let Some(idle) = self.idle_ids.borrow_mut().pop() {
             return idle;
         }
-        let client_id = next_id(&self.server, &self.next_id_position);
+        let client_id = next_id(&self.server, &self.next_server_position);
         ClientIdLease { client_id, last_op: initial_op_number() }
     }
 
@@ -129,6 +134,7 @@ pub(crate) async fn operate(
         Backend::Lab(lab) => lab,
     };
 
+    // Give the operation the next number of one of this server's IDs.
     let is_write = !call.is_get();
     let ClientIdLease { client_id, last_op } = client_ids.take_local_id();
     let op = Op { client_id, op_id: last_op + 1 };

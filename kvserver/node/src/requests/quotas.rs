@@ -1,4 +1,8 @@
 //! Keeps the data within the quotas of the other members, which must store it too.
+//!
+//! A quota is the maximum size of the data in a server's memory. The leader learns the others'
+//! quotas from their handshakes. A follower that is full also raises an *alarm*: its health check
+//! for memory fails.
 
 use crate::requests::capacity::MemberQuota;
 use crate::requests::router::Router;
@@ -9,6 +13,7 @@ use std::time::Duration;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 impl Router {
+    /// Updates the other members' lowest quota and their alarms, once per interval. Never returns.
     pub(crate) async fn watch_quotas(self: Rc<Self>) {
         loop {
             self.engine.capacity.member_quota.set(self.lowest_member_quota());

@@ -1,4 +1,8 @@
 //! Decides where a client's read is served: on this server, on the leader, or from disk.
+//!
+//! That depends on the read's consistency level. A `Strong` read is linearizable, so a majority
+//! must confirm the leader first. A `Leader` read lets the leader skip that after its first
+//! confirmation in a term. A `Stale` read uses whatever this server has, even without a leader.
 
 use crate::peers::connections::{Peer, is_forwarded};
 use crate::replication::TracedRequest;
@@ -17,7 +21,8 @@ use tokio::time::{sleep, timeout};
 
 /// The delay between attempts to find a leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How long after its start a server expects a leader, which saves loading its data a second time.
+/// How long after its start a server makes stale reads wait for a leader, before it loads a second
+/// copy of its data from disk.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where a read is served.
@@ -52,8 +57,8 @@ impl Router {
         now.saturating_sub(quorum_time).as_millis() as u64
     }
 
-    /// Like `StoreServer::begin_get`. The design's gets are linearizable, so weaker reads are not
-    /// recorded.
+    /// Records the arrival of a read in the trace; see `StoreServer::begin_get`. Weaker reads are
+    /// not recorded, because the trace's rules expect every get to be linearizable.
     pub(crate) async fn begin_get(
         &self,
         key: &[u8],
@@ -117,8 +122,9 @@ impl Router {
         }
     }
 
-    /// Returns the on-disk data if this may be the last surviving server. In that case, the tail of
-    /// the log exists only on disk.
+    /// Returns the on-disk data for a stale read on a restarted server that has found no leader.
+    /// Such a server may be the last survivor, and its disk has committed entries that it has not
+    /// applied yet. Returns `None` if the read should use the state in memory.
     pub(crate) async fn disk_fallback(
         &self,
         consistency: Consistency,

@@ -34,14 +34,17 @@ impl StoreServer {
         )))
     }
 
-    /// Executes a read-only operation at the current revision, of `copy` if it is given. Other
-    /// tasks run between its steps.
+    /// Executes a read-only operation at the current revision of this server's store, or of `copy`
+    /// if it is given. It works in steps of a limited number of keys, and other tasks run in
+    /// between.
     pub(crate) async fn scan(
         &self,
         operation: Operation,
         copy: Option<&Store>,
     ) -> StoreResult<Answer> {
         let mut scan = self.with_store(|store| Scan::new(copy.unwrap_or(store), operation));
+        // Both are taken only if needed: the hold after the first step, and the permit to build a
+        // large result once there are many pairs.
         let mut hold = None;
         let mut permit = None;
         loop {
@@ -70,7 +73,9 @@ impl StoreServer {
         operation: &Operation,
     ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
         self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
-        // If the operation is invalid, the write itself reports that.
+
+        // Measure the results with a read-only version of the operation. If the operation is
+        // invalid, the write itself reports that.
         if let Ok(answer) = self.scan(operation.dry_run(), None).await? {
             check_message_size(&answer)?;
         }

@@ -15,9 +15,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A revision outlives its age limit by at most the limit divided by this number, or by one
-/// interval.
+/// The number of samples that the timeline takes per maximum age. A revision therefore outlives its
+/// age limit by at most the limit divided by this number, or by one `INTERVAL`.
 const STEPS_PER_AGE: u32 = 10;
+/// The interval at which each task in this module checks for work.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How many changes are freed before other tasks can run; about a millisecond of work.
 const CHANGES_PER_STEP: usize = 1_000;
@@ -89,9 +90,12 @@ impl Router {
         }
     }
 
-    /// On the leader, compacts one more revision if the deletions at the compacted one take memory
-    /// that new writes need. The quota does not count them, because no client could free them
-    /// without a write.
+    /// On the leader of a full store, compacts one more revision to free the deletions at the
+    /// compacted revision.
+    ///
+    /// A compaction keeps the changes at its own revision, including deletions. A client could free
+    /// those only after another write, so the quota does not count them, but they still take
+    /// memory.
     pub(crate) async fn compact_deletions(self: Rc<Self>) {
         let Router { engine, .. } = &*self;
         loop {

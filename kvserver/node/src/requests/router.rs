@@ -1,5 +1,6 @@
-//! Takes requests from any protocol to the service. Its reads are in `reads`, and its writes in
-//! `on_behalf`.
+//! Passes requests from any protocol (native, HTTP or etcd's) to the service that this server runs.
+//! The router's methods for reads are in `reads.rs`, and those for writes and watches in
+//! `on_behalf.rs`.
 
 use crate::peers::connections::Peers;
 use crate::requests::backups::Backups;
@@ -17,10 +18,12 @@ use std::time::Duration;
 /// How long a read waits for a leader confirmed by a majority.
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// What a server needs to serve a request itself, or to pass it to the leader.
 pub(crate) struct Router {
     pub(crate) host: Rc<dyn Host>,
     pub(crate) engine: Engine,
     pub(crate) client_ids: ClientIds,
+    /// The data as it is on disk, loaded for stale reads while there is no leader.
     pub(crate) disk_copy: DiskCopy,
     pub(crate) backups: Backups,
     pub(super) peers: Rc<Peers>,

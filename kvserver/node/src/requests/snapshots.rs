@@ -5,9 +5,12 @@
 //! after it. Raft is not notified until `trailing_entries` more entries have been added, so that
 //! slightly lagging followers can still catch up from the log.
 //!
-//! Between snapshots, the log on disk grows as large as the store. Its older entries leave the
-//! memory through snapshots without a file, as they do at startup. If a follower needs them, it
-//! asks for a real snapshot.
+//! Raft sees only a snapshot's *descriptor*, which identifies its file. A follower fetches the file
+//! separately, before its Raft receives the descriptor.
+//!
+//! Between snapshots, the log on disk grows as large as the store. To *trim* its older entries from
+//! memory, the server gives Raft a *fileless* snapshot, with an empty descriptor; it also starts
+//! from one after replaying its log. A follower that is sent such a snapshot asks for a real one.
 //!
 //! Invariant: the log on disk refers to a snapshot only once its file is on this server's disk.
 //!
@@ -51,7 +54,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_RECLAIM_INTERVAL: Duration = Duration::from_secs(3);
 /// How often to check whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// The backlog that is allowed even if snapshots are small, unless the quota is small too.
+/// How much the log may grow during a snapshot even if snapshots are small, unless the memory quota
+/// is small too.
 const MIN_BACKLOG_BYTES: u64 = 32 << 20;
 /// How long the leader keeps entries in memory for a follower that does not respond.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -74,6 +78,7 @@ impl Snapshotter {
         let Snapshotter { engine, requested, .. } = &self;
         let wal = &engine.wal;
         let mut requests = requested.subscribe();
+        // A snapshot whose file is written, but which Raft does not know of yet.
         let mut pending_snapshot: Option<Descriptor> = None;
         let mut last_reclaim = Instant::now();
         let mut last_error = String::new();
@@ -114,7 +119,7 @@ impl Snapshotter {
             } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
                 // Write a snapshot. It stays pending while followers may need the earlier entries.
                 self.trim(unneeded);
-                match self.take_with_log_limit().await {
+                match self.take_snapshot_with_log_limit().await {
                     Ok(None) => {
                         requested.send_replace(false);
                     }
@@ -154,10 +159,10 @@ impl Snapshotter {
     }
 
     /// Writes a snapshot file, and makes writes wait if the log grows too much meanwhile.
-    async fn take_with_log_limit(&self) -> io::Result<Option<Descriptor>> {
+    async fn take_snapshot_with_log_limit(&self) -> io::Result<Option<Descriptor>> {
         let max_log_bytes = &self.engine.capacity.max_log_bytes;
         max_log_bytes.set(Some(self.engine.wal.live_bytes() + self.max_backlog_bytes()));
-        let snapshot = self.take().await;
+        let snapshot = self.take_snapshot().await;
         max_log_bytes.set(None);
         snapshot
     }
@@ -168,8 +173,11 @@ impl Snapshotter {
         min_bytes.max(self.engine.raft().snapshot_bytes() / 2)
     }
 
-    /// Returns the last entry that need not stay in memory, or 0 if the size of the log is still
-    /// close to `trimmed_at_bytes`.
+    /// Returns the last entry that need not stay in memory.
+    ///
+    /// `trimmed_at_bytes` is the size of the log when it was last trimmed in full, and is updated
+    /// here. Until the size has changed noticeably, this returns 0, so that the log is trimmed in
+    /// batches.
     fn last_unneeded_entry(&self, trimmed_at_bytes: &mut u64) -> Index {
         let wal = &self.engine.wal;
         let raft = self.engine.raft();
@@ -184,9 +192,15 @@ impl Snapshotter {
 
         // A leader also keeps what its slowest responding follower needs, up to the backlog limit.
         let (_, is_leader) = raft.get_state();
-        let is_waiting =
+        let is_responding_follower =
             |peer: &PeerInfo| is_leader && self.host.now() < peer.at + FOLLOWER_TIMEOUT;
-        match raft.heard().into_values().filter(is_waiting).map(|peer| peer.matched).min() {
+        match raft
+            .heard()
+            .into_values()
+            .filter(is_responding_follower)
+            .map(|peer| peer.matched)
+            .min()
+        {
             Some(matched) if matched < unneeded => {
                 matched.max(wal.tail_start(self.max_backlog_bytes())).min(unneeded)
             }
@@ -256,6 +270,7 @@ impl Snapshotter {
             // More snapshots are better than refusing writes.
             return wal.live_bytes() > self.settings.snapshot_bytes.max(wal.snapshot_bytes() / 4);
         }
+        // Add 0, 25, 50 or 75 percent, depending on the server's ID.
         let threshold = self.settings.snapshot_bytes.max(wal.snapshot_bytes());
         wal.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
     }
@@ -302,7 +317,7 @@ impl Snapshotter {
     }
 
     /// Writes a snapshot file. Returns `None` if the last snapshot already covers everything.
-    async fn take(&self) -> io::Result<Option<Descriptor>> {
+    async fn take_snapshot(&self) -> io::Result<Option<Descriptor>> {
         if let Backend::Store(store) = &self.engine.backend
             && store.replica.with_machine(|machine| !matches!(machine.epoch, Epoch::Lab(_)))
         {
@@ -419,6 +434,8 @@ impl RaftInterceptor {
         }));
     }
 
+    /// Fetches the file of the snapshot whose descriptor is `data`, and prepares it for Raft's next
+    /// attempt to install the snapshot.
     async fn fetch_now(&self, leader: Server, data: &[u8]) -> io::Result<()> {
         let InterceptorState { peers, engine, next_snapshot, .. } = &**self;
         let snapshots = engine.wal.snapshots();

@@ -1,5 +1,11 @@
-//! Runs the versioned store on this server's Raft, including support for clients that do not use
-//! revisions.
+//! Runs the versioned store on this server's Raft, and serves three kinds of requests:
+//! - The store's own commands, which use revisions: `command`.
+//! - Gets, puts and other calls of the labs' protocol, from clients with a *session*. Such a client
+//!   numbers its operations, so that it can retry them on another server: `request` and `forward`.
+//! - The same calls from clients without a session: `operate`.
+//!
+//! Writes go through the log. Reads wait until this server has caught up with the leader. A waiting
+//! request holds a *slot*; if none is free, the request is refused as busy.
 
 use crate::peers::connections::StoreConnections;
 use crate::replication::pacer::LARGE_RESULT;
@@ -42,6 +48,7 @@ pub(crate) struct StoreServer {
     pub(crate) replica: Replica<NodeMachine>,
     pub(crate) leases: Leases<NodeMachine>,
     pub(crate) host: Rc<dyn Host>,
+    /// The number of waiting requests.
     pub(crate) pending_count: Rc<Cell<usize>>,
     /// The size of the waiting writes.
     pending_bytes: Rc<Cell<usize>>,
@@ -182,8 +189,8 @@ impl StoreServer {
         self.replica.with_machine(|machine| f(&machine.store.store))
     }
 
-    /// Encodes a request. Earlier versions cannot decode its caller, but there are none once a user
-    /// has been created.
+    /// Encodes a request, with its caller if the cluster has ever had users. Earlier versions
+    /// cannot decode a caller, but no member runs one once a user has been created.
     fn encode(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
         let includes_caller =
             *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
@@ -214,7 +221,7 @@ impl StoreServer {
         self.host.recorder().record(event, None, None);
     }
 
-    /// Also records requests without a session, and the forwarding of writes.
+    /// Makes the trace also record requests without a session, and the forwarding of writes.
     pub(crate) fn trace_requests(&self) {
         let op = |id: &RequestId, command: &[u8]| match decode::<Entry>(command).ok()?.request() {
             Entry::Numbered(op, _) => Some(*op),
@@ -229,11 +236,13 @@ impl StoreServer {
         self.replica.set_tracer(Tracer { op, outcome });
     }
 
-    /// Records a linearizable read without a session that begins at this key, if such requests are
-    /// recorded. Call it before the read, and pass the result to [`finish_get`].
+    /// Records the arrival of a linearizable read without a session, if such requests are traced.
+    /// `key` is the first key that it reads. Call this before the read, and pass the result to
+    /// [`finish_get`].
     ///
-    /// Reads normally share a call to the leader that names none of them, and that need not cause a
-    /// round of heartbeats. So a recorded read is first handled like a get with a session.
+    /// The trace must show that the leader was confirmed for this read. Reads normally share one
+    /// call to the leader, which names none of them and may need no heartbeats. A traced read is
+    /// therefore first sent to the leader like a get with a session, and that result is discarded.
     pub(crate) async fn begin_get(
         &self,
         key: &[u8],
@@ -241,6 +250,7 @@ impl StoreServer {
         let Some(traced) = self.replica.trace_get() else { return Ok(None) };
         let get = |key| Request { op: traced.op, call: KvCall::Get { key } };
         let mut request = get(String::from_utf8_lossy(key).into_owned());
+        // The key does not matter for the confirmation, so omit one that is too long.
         if request.check_size().is_err() {
             request = get(String::new());
         }
@@ -293,7 +303,8 @@ impl StoreServer {
     pub(crate) async fn forward(&self, from: Server, request: Request) -> Response {
         let arrival = self.record_arrival(&request, Some(from));
         let response = if arrival.is_get && self.replica.raft().state().leader_id == Some(self.me) {
-            // The caller is unknown here. If that matters, the other server serves the get itself.
+            // A forwarded get does not name its caller, so read anonymously. If that is denied,
+            // refuse the get, and the other server serves it with the caller's rights.
             let deadline = self.host.now() + LEADER_TIMEOUT;
             match self.read_as_leader(&Caller::Anonymous, request.call.key(), deadline).await {
                 None | Some(Ok(KvOutcome::Failed {})) => not_applied(Refusal::NotCoordinator),
@@ -320,6 +331,7 @@ impl StoreServer {
         response
     }
 
+    /// Executes a request of a client with a session, if a slot is free.
     async fn serve(&self, caller: &Caller, request: Request) -> Response {
         let Some(_slot) = self.reserve_slot() else {
             return not_applied(Refusal::Busy);
@@ -329,12 +341,12 @@ impl StoreServer {
             return Box::pin(self.get(caller, request, deadline)).await;
         }
         let result =
-            self.execute(caller, Entry::Numbered(request.op, request.call), deadline).await;
+            self.execute_write(caller, Entry::Numbered(request.op, request.call), deadline).await;
         result.map_or(not_applied(Refusal::Busy), to_response)
     }
 
-    /// Forwards a get to the leader. This server could serve the read itself, but then the trace
-    /// would not show that leadership was confirmed.
+    /// Serves a get on the leader, forwarding it there if necessary. A follower could serve the
+    /// read itself, but then the trace would not show that leadership was confirmed.
     async fn get(&self, caller: &Caller, request: Request, deadline: Duration) -> Response {
         loop {
             let moved = self.replica.raft().moved();
@@ -395,7 +407,7 @@ impl StoreServer {
         if call.is_get() {
             Some(self.get_without_session(caller, call.key()).await)
         } else {
-            self.execute(caller, Entry::Call(call), deadline).await
+            self.execute_write(caller, Entry::Call(call), deadline).await
         }
     }
 
@@ -447,8 +459,9 @@ impl StoreServer {
         let _bytes = self.reserve_bytes(&entry).ok_or(protocol::NodeError::Busy)?;
         let now = self.host.now();
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
-            // Other writes have made the results too large since the dry run. No other error
-            // tells every client that the write may have been applied.
+            // The write was applied without results: other writes have made them too large since
+            // `reserve_results` measured them. Report `Unknown`, the only error from which every
+            // client concludes that the write may have been applied.
             Ok(EntryResult::Store(Ok(Answer { revision, done: Done::Settled })))
                 if is_operation =>
             {
@@ -464,6 +477,7 @@ impl StoreServer {
         }
     }
 
+    /// Executes a read-only operation linearizably, without a log entry.
     async fn read_only(&self, caller: &Caller, operation: &Operation) -> StoreResult<Answer> {
         let traced = self.begin_get(&[]).await.map_err(to_client_error)?;
         self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
@@ -478,6 +492,7 @@ impl StoreServer {
         Ok(answer)
     }
 
+    /// Reads a key once this server has caught up with the leader.
     async fn read(
         &self,
         caller: &Caller,
@@ -500,6 +515,7 @@ impl StoreServer {
         }
     }
 
+    /// Returns a key's local value, or `Failed` if the caller may not read it.
     fn value(&self, caller: &Caller, key: &str) -> KvOutcome {
         let keys = Keys::One(key.into());
         if self
@@ -511,8 +527,9 @@ impl StoreServer {
         KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
     }
 
-    /// Returns `None` if too many bytes are waiting.
-    async fn execute(
+    /// Sends a write of the labs' protocol through the log. Returns `None` if the waiting writes
+    /// have reached their size limit.
+    async fn execute_write(
         &self,
         caller: &Caller,
         entry: Entry,

@@ -50,8 +50,11 @@ pub(super) struct Waiter<A> {
     entry: Vec<u8>,
     /// The result of the last attempt; `None` while one is queued or in flight.
     last_result: Option<ProposalResult>,
+    /// Whether any attempt was accepted, or has an unknown result.
     may_be_applied: bool,
+    /// When the request fails if every attempt has been refused, on the host's clock.
     accept_by: Duration,
+    /// When the request fails in any case.
     deadline: Duration,
 }
 
@@ -155,6 +158,10 @@ impl<M: Machine> Replica<M> {
         self.host.spawn(Box::pin(async move { guard.0.send_proposals(queue).await }));
     }
 
+    /// Runs the proposing task, which never ends. It waits for four things at once: queued
+    /// requests, the results of batches in flight, a change of Raft's state (`moved`), and the
+    /// timer. `next_check` is the earliest time at which a request needs a retry or reaches its
+    /// deadline.
     async fn send_proposals(&self, mut queue: mpsc::UnboundedReceiver<u64>) {
         let mut in_flight = FuturesUnordered::new();
         let mut moved = Box::pin(self.raft().moved());

@@ -1,5 +1,9 @@
 //! Linearizable reads. All reads that are waiting share one request to the leader.
 //!
+//! A read must see everything that was committed before it arrived. The leader therefore *confirms*
+//! with a quorum that it still leads, and returns its position in the log. The read is *released*
+//! once this server has executed the log up to that position.
+//!
 //! Invariant: a read is released only by a request that was sent after the read had arrived.
 
 use super::{RETRY_DELAY, Replica};
@@ -109,6 +113,7 @@ impl<M: Machine> Replica<M> {
         };
 
         let read_index = match leader {
+            // On the leader, `confirm` also waits for the entries, so no index is left to wait for.
             Ok(None) => self.confirm().await.map(|()| 0),
             Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
                 let term = self.raft().state().term;

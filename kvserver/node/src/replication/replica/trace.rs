@@ -1,4 +1,5 @@
-//! Records the requests that pass through a replica, under the names of the course design.
+//! Records the requests that pass through a replica in the trace, as the events that the labs'
+//! service records (`PutRecvd`, `PutFwd` and so on), so that the same rules can check both.
 //!
 //! A request without a client session gets its operation ID from the server that accepts it. The ID
 //! of a write follows from its entry, so the leader knows it without a change to the protocol.
@@ -15,12 +16,14 @@ use raftlab_types::{KvOutcome, Op};
 pub(crate) struct Tracer<A> {
     /// Returns the operation of a command, or `None` if the command is not recorded.
     pub(crate) op: fn(&RequestId, &[u8]) -> Option<Op>,
+    /// Returns the outcome to record for a response.
     pub(crate) outcome: fn(&A) -> KvOutcome,
 }
 
 impl RequestId {
     /// Returns the ID of the request in a trace. Each run of a server acts as one client.
     pub(crate) fn op(&self) -> Op {
+        // Map the run's number to one of the client IDs that are reserved for its server.
         let [_, own_ids] = client_ids(self.server);
         let offset = self.start % u64::from(own_ids.end() - own_ids.start());
         Op { client_id: own_ids.start() + offset as u32, op_id: self.number }
@@ -70,12 +73,15 @@ impl<M: Machine> Replica<M> {
     pub(super) fn trace_put(&self, id: &RequestId, command: &[u8]) -> Option<Box<TracedRequest>> {
         let tracer = self.tracer.get()?;
         let op = (tracer.op)(id, command)?;
+        // A write with a session has its client's operation ID instead of the request's.
         if op != id.op() {
             return None;
         }
         Some(self.trace_arrival(Event::PutRecvd { op }, op, KvOutcome::Unknown {}))
     }
 
+    /// Records the event `arrival`. `outcome` is recorded as the result unless the caller sets
+    /// another.
     fn trace_arrival(&self, arrival: Event, op: Op, outcome: KvOutcome) -> Box<TracedRequest> {
         let recorder = self.host.recorder().clone();
         let is_get = matches!(arrival, Event::GetRecvd { .. });
@@ -114,6 +120,7 @@ impl<M: Machine> Replica<M> {
 }
 
 impl<A> Tracer<A> {
+    /// Returns the operations of the entries that are recorded.
     fn ops(&self, entries: &[Vec<u8>]) -> impl Iterator<Item = Op> {
         let requests = entries.iter().filter_map(|entry| decode_entry(entry));
         requests.filter_map(|(id, command)| (self.op)(&id, command))
