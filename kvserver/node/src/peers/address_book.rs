@@ -1,4 +1,5 @@
-//! The addresses of the cluster's servers, and its initial members.
+//! The addresses of the cluster's servers, its initial members, and how far this server has got in
+//! becoming a member (its [`Stage`]).
 //!
 //! A server is identified by its ID. When it moves, it announces its new address, and the other
 //! servers spread that by gossip. New servers become known in the same way. Membership is separate:
@@ -161,6 +162,26 @@ pub(crate) enum NextStart {
     Restore,
     /// Join the cluster that another server has created from the backup, at one of these addresses.
     Join(Vec<String>),
+}
+
+/// Restricts connections to a new server to an address that has not been verified yet. Dropping the
+/// guard lifts the restriction, so a request that fails or is cancelled leaves none behind.
+pub(crate) struct AddressRestriction<'a> {
+    address_book: &'a AddressBook,
+    server: Server,
+}
+
+impl AddressRestriction<'_> {
+    /// Makes new connections to the server use only this address.
+    pub(crate) fn set(&self, address: String) {
+        self.address_book.candidates.borrow_mut().insert(self.server, address);
+    }
+}
+
+impl Drop for AddressRestriction<'_> {
+    fn drop(&mut self) {
+        self.address_book.candidates.borrow_mut().remove(&self.server);
+    }
 }
 
 impl AddressBook {
@@ -362,7 +383,7 @@ impl AddressBook {
         known_address.iter().chain(configured).cloned().collect()
     }
 
-    /// Returns the one of these servers that has this address.
+    /// Returns the first of `servers` whose address leads to the same socket as `address`.
     pub(crate) async fn server_at(
         &self,
         address: &str,
@@ -374,13 +395,9 @@ impl AddressBook {
         join_all(matches).await.into_iter().flatten().next()
     }
 
-    /// Restricts connections to a server to this address; `None` removes the restriction.
-    pub(crate) fn restrict_address(&self, server: Server, address: Option<String>) {
-        let mut candidates = self.candidates.borrow_mut();
-        match address {
-            Some(address) => candidates.insert(server, address),
-            None => candidates.remove(&server),
-        };
+    /// Returns a guard that can restrict connections to `server` to one address.
+    pub(crate) fn address_restriction(&self, server: Server) -> AddressRestriction<'_> {
+        AddressRestriction { address_book: self, server }
     }
 
     /// Adopts the address at which a new server has responded.
@@ -423,8 +440,8 @@ impl AddressBook {
         if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
     }
 
-    /// Updates whether this server has been removed, according to its own log and to servers with a
-    /// longer log.
+    /// Updates whether this server has been removed, according to its own log and to the gossip of
+    /// servers with a longer log.
     pub(crate) fn update_removed(&self, raft: &Raft) {
         let state = raft.state();
         let is_member =
