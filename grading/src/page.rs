@@ -79,7 +79,7 @@ fn package_results<'a>(
         let packages: Vec<&str> = all_results.keys().map(String::as_str).collect();
         CliError::usage(format!(
             "no results for `{package}`; packages with results: {}",
-            packages.join(" and ")
+            packages.join(", ")
         ))
     })
 }

@@ -26,7 +26,7 @@ fn errors_are_one_sentence() {
         (&["mutants", "--format", "xml"], "possible values: human, json"),
         (
             &["page", "--package", "raftkv"],
-            "no results for `raftkv`; packages with results: kvserver, lab0a, lab0b and raft",
+            "no results for `raftkv`; packages with results: kvserver, lab0a, lab0b, raft",
         ),
         (&["page", "--matrix", "gone.jsonl"], "cannot read gone.jsonl: "),
         (

@@ -292,6 +292,15 @@ fn a_filled_column_is_selected_only_by_its_exact_name() {
 }
 
 #[test]
+fn the_column_of_an_ungraded_part_does_not_get_the_points_of_its_lab() {
+    for title in ["Lab 2 D (71)", "lab-2-c: Persistence (71)"] {
+        let file = format!("Student,ID,Section,Lab 2 basics (70),{title}\nA,alice,,,\n");
+        let (text, _) = fill_text(&file, Platform::Canvas, &class(), false);
+        assert!(text.ends_with("A,alice,,2.5,\n"), "{text}");
+    }
+}
+
+#[test]
 fn every_replaced_value_is_listed() {
     let (_, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
     assert!(notes.contains("was replaced: Bob Two (3,50 → 7,5).\n"), "{notes}");

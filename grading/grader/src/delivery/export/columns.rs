@@ -179,7 +179,6 @@ fn list(columns: &[Column]) -> String {
 /// matches `lab2`.
 fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
-    let is_blank = |ch: char| " -_.".contains(ch);
     let word_starts =
         title.char_indices().filter(|(start, _)| !title[..*start].ends_with(char::is_alphanumeric));
     word_starts.into_iter().any(|(start, _)| {
@@ -190,8 +189,22 @@ fn mentions(title: &str, name: &str) -> bool {
                 return false;
             }
         }
-        // The name must end at a word boundary: `Lab 2b` does not match `lab2`, but `Lab 2 basics`
-        // does.
-        !chars.next().is_some_and(char::is_alphanumeric)
+        ends_name(&String::from_iter(chars), name)
     })
+}
+
+/// Returns whether `name` is complete when `rest` follows it in a title. `Lab 2 basics` names
+/// `lab2`, but `Lab 2b` and `Lab 2-b` name one of its parts.
+fn ends_name(rest: &str, name: &str) -> bool {
+    if rest.starts_with(char::is_alphanumeric) {
+        return false;
+    }
+    let is_lab = name.ends_with(|ch: char| ch.is_ascii_digit());
+    let rest = rest.trim_start_matches(is_blank);
+    let next_word = rest.split(|ch: char| !ch.is_alphanumeric()).next();
+    !(is_lab && matches!(next_word, Some("a" | "b" | "c" | "d")))
+}
+
+fn is_blank(ch: char) -> bool {
+    " -_.".contains(ch)
 }
