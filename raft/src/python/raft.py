@@ -563,7 +563,7 @@ class Raft(Core):
         if args.offset == len(data):
             data.extend(args.data)
             if args.done:
-                self.incoming = Incoming((0, 0, 0), bytearray())
+                self.incoming = Incoming()
                 self.install(Snap(args.last_index, args.last_term, bytes(data)), out)
                 return InstallReply(self.term, received=len(data), installed=True)
         # The leader continues from this offset, which also recovers from a restart of this server.

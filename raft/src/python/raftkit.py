@@ -5,7 +5,7 @@ Servers are numbers: s1 is 1. Times are milliseconds. Index 0 means "before the 
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 
 Server = int
@@ -408,12 +408,12 @@ class Progress:
 
 @dataclass
 class Incoming:
-    """A partially received snapshot."""
+    """A partially received snapshot. `Incoming()` is none."""
 
     # The sending leader's term, and the snapshot's last index and term. The same snapshot from
     # another leader may have different bytes.
-    which: tuple[Term, Index, Term]
-    data: bytearray
+    which: tuple[Term, Index, Term] = (0, 0, 0)
+    data: bytearray = field(default_factory=bytearray)
 
 
 class Core:
@@ -444,7 +444,7 @@ class Core:
         self.durable = Durable(Hard(0, None), 0, 0)
         # The latest snapshot. It covers exactly the entries that were removed from the log.
         self.snap: Snap | None = None
-        self.incoming = Incoming((0, 0, 0), bytearray())
+        self.incoming = Incoming()
 
     def hard(self) -> Hard:
         return Hard(self.term, self.vote)
