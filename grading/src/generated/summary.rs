@@ -41,8 +41,8 @@ impl Summary {
     /// scenarios.
     ///
     /// # Errors
-    /// Returns an error if the file is not the command's output, or if the summary cannot be
-    /// written.
+    /// Returns an error if the file cannot be read or is not the command's output, or if the
+    /// summary cannot be written.
     pub fn import(root: &Path, file: &Path, tests: usize) -> Result<Summary, CliError> {
         let format_error = |problem: String| {
             CliError::usage(format!(
@@ -50,8 +50,8 @@ impl Summary {
                 file.display()
             ))
         };
-        let text =
-            std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
+        let text = std::fs::read_to_string(file)
+            .map_err(|error| CliError::usage(format!("cannot read {}: {error}", file.display())))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
         let mut summary = Summary { commit, tests, ..Summary::default() };
         for line in text.lines().filter(|line| line.starts_with('{')) {

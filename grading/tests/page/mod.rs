@@ -97,6 +97,18 @@ fn harmless_mutations_do_not_count() {
 }
 
 #[test]
+fn a_missing_file_is_not_reported_as_the_wrong_format() {
+    let (folder, empty_file) = temp_file("");
+    for (file, expected) in [
+        (folder.path().join("gone.jsonl"), "cannot read "),
+        (empty_file, "is not the output of `cargo kit generated --format json`: it has no results"),
+    ] {
+        let error = Summary::import(folder.path(), &file, 1).expect_err(expected);
+        assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
+    }
+}
+
+#[test]
 fn the_page_is_up_to_date_and_short() {
     let results = results::load(&files()).expect("there are results");
     let page = std::fs::read_to_string(root().join("grading/POWER.md")).expect("the page exists");
