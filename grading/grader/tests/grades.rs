@@ -113,7 +113,7 @@ fn the_diff_explains_data_loss_ceilings() {
     let mut after = row("alice", [Status::Passed, Status::Failed], "a wrong vote");
     lab2a(&mut after.student).results[1].loses_data = true;
     after.student.set_ceilings(None);
-    let (text, has_dropped) = diff::changes(&[before], &[after]);
+    let diff::Comparison { text, has_dropped } = diff::changes(&[before], &[after]);
     assert!(has_dropped && text.contains("! alice: 12.5 → 6.25"), "{text}");
     assert!(text.contains("lab2a is limited to 6.25 of its 12.5 points"), "{text}");
 }
@@ -126,7 +126,7 @@ fn lower_grades_are_marked() {
         row("alice", [Status::Passed, Status::Failed], "two leaders in term 3"),
         row("bob", [Status::Passed; 2], ""),
     ];
-    let (text, has_dropped) = diff::changes(&before, &after);
+    let diff::Comparison { text, has_dropped } = diff::changes(&before, &after);
     assert!(has_dropped);
     assert!(
         text.contains(
@@ -135,13 +135,13 @@ fn lower_grades_are_marked() {
         "{text}"
     );
     assert!(text.contains("  bob: 2.5 → 12.5"), "{text}");
-    let (text, has_dropped) = diff::changes(&before, &before);
+    let diff::Comparison { text, has_dropped } = diff::changes(&before, &before);
     assert_eq!((text.as_str(), has_dropped), ("2 of 2 unchanged; no grade is lower.\n", false));
     // A new part must not mask points lost elsewhere, including late penalties.
     let new = after[1].student.parts["lab2a"].clone();
     after[0].student.parts.insert("lab2b".to_owned(), new);
     after[1].late.insert("lab2a".to_owned(), 12.5);
-    let (text, _) = diff::changes(&before, &after);
+    let diff::Comparison { text, .. } = diff::changes(&before, &after);
     assert!(text.contains("! alice: 12.5 → 22.5\n"), "{text}");
     assert!(
         text.contains("! bob: 2.5 → 0\n")
@@ -394,7 +394,9 @@ fn regrading_uses_the_original_conditions() {
 
 /// Returns a stored submission's parts, its source text, and the reason it is held.
 fn stored_details(work: &Work) -> (String, String, Option<String>) {
-    let Work::Stored(submission, parts) = work else { panic!("expected a stored submission") };
+    let Work::Stored { files: submission, parts } = work else {
+        panic!("expected a stored submission")
+    };
     let text = submission
         .files
         .values()

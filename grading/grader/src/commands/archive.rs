@@ -68,9 +68,9 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
 /// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The
 /// existing grades are not modified.
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
-    let class = &arguments.file;
+    let archive = &arguments.file;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let old = Store::open_archived(class, folder.path())?;
+    let old = Store::open_archived(archive, folder.path())?;
     if let Ok(old_path) = old.path.canonicalize()
         && let Ok(new_path) = arguments.out.canonicalize()
         && old_path == new_path
@@ -99,8 +99,8 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
         }
     }
 
-    let (text, has_dropped) = diff::changes(&before, &after);
-    say!("\nCompared with {}:\n{text}", class.display());
+    let diff::Comparison { text, has_dropped } = diff::changes(&before, &after);
+    say!("\nCompared with {}:\n{text}", archive.display());
     Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 

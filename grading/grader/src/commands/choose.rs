@@ -79,7 +79,7 @@ fn choose_commit(
     // Grade the commit under the same conditions as the version that it replaces.
     let mut regrade = Regrade::load(store, std::slice::from_ref(student))?;
     let files = SubmittedFiles::from_choice(store, &student.id, &version)?;
-    regrade.work = vec![Work::Stored(files, parts.clone())];
+    regrade.work = vec![Work::Stored { files, parts: parts.clone() }];
     regrade.grade(store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })
 }
 

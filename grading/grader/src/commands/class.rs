@@ -217,7 +217,9 @@ impl Run<'_> {
         regrade::update_kept(&store, Options { parts: parts.clone(), ..options })?;
 
         RunState::finish(&store, &parts)?;
-        diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
+        let gradebook = summary::write(&store)?;
+        let before = summary::take_baseline(&store)?;
+        diff::report(&store, &gradebook, &before);
         Ok(())
     }
 
@@ -404,16 +406,20 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let mut students = BTreeMap::new();
     for name in &arguments.students {
+        // Fail if the name is unknown or has no graded submission.
         show::student(&store, name)?;
         for id in show::row(&store, name)?.member.submissions() {
-            students.extend(store.student(id)?.map(|student| (id.clone(), student)));
+            if let Some(student) = store.student(id)? {
+                students.insert(id.clone(), student);
+            }
         }
     }
     let students: Vec<Student> = students.into_values().collect();
     let options =
         Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
     let before = summary::load_previous(&store)?;
-    diff::report(&store, &Regrade::load(&store, &students)?.grade(&store, options)?, &before);
+    let gradebook = Regrade::load(&store, &students)?.grade(&store, options)?;
+    diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
 }
 

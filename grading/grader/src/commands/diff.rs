@@ -24,14 +24,21 @@ const MIN_DIFFERENCE: f64 = 0.005;
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
     let old = Gradebook::load(&Store::open(&arguments.old)?)?;
     let new = Gradebook::load(&Store::open(&arguments.new)?)?;
-    let (text, has_dropped) = changes(&old.rows, &new.rows);
+    let Comparison { text, has_dropped } = changes(&old.rows, &new.rows);
     say!("{}", text.trim_end_matches('\n'));
     Ok(if has_dropped { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Describes every changed grade and the reasons for the change. Also returns whether any grade
-/// dropped.
-pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
+/// The differences between the grades of two runs.
+pub struct Comparison {
+    /// Every changed grade and the reasons for the change, followed by a summary.
+    pub text: String,
+    /// Whether any grade is lower or missing.
+    pub has_dropped: bool,
+}
+
+/// Compares the grades of two runs.
+pub fn changes(old: &[Row], new: &[Row]) -> Comparison {
     let old = rows_by_id(old);
     let new = rows_by_id(new);
 
@@ -67,7 +74,7 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     };
     let separator = if out.is_empty() { "" } else { "\n" };
     let _ = writeln!(out, "{separator}{unchanged_count} of {} unchanged; {verdict}.", old.len());
-    (out, lower_count > 0)
+    Comparison { text: out, has_dropped: lower_count > 0 }
 }
 
 fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
@@ -294,7 +301,8 @@ fn reason_suffix(result: &TestResult) -> String {
 
 /// Describes how the conditions of the two runs differed.
 fn condition_changes(before: &PartResult, after: &PartResult) -> Option<String> {
-    let (old, new) = (&before.conditions.compiler, &after.conditions.compiler);
+    let old = &before.conditions.compiler;
+    let new = &after.conditions.compiler;
     let compiler_change = format!("the compiler changed from {old} to {new}");
     let differences = [
         (before.files != after.files, "different files were submitted"),

@@ -28,6 +28,7 @@ pub fn print(
         say!("{rule}");
     }
 
+    // Build a gradebook without results, for its notes about times and flags.
     let mut rows = Vec::new();
     for student in with_unlisted(matches, &contents.submissions) {
         let Some(submission) = submission_of(&student, contents) else { continue };
@@ -54,6 +55,7 @@ pub fn table(
     rubric: &Rubric,
     parts: &[String],
 ) -> String {
+    // The stand-ins for unmatched submissions follow the class list. Label them with `?`.
     let mut students = with_unlisted(matches, &contents.submissions);
     for unlisted in &mut students[matches.people.len()..] {
         unlisted.person.id = "?".to_owned();
@@ -101,14 +103,24 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     if !rubric.grace.is_zero() {
         lines.push(format!("grace period after each deadline: {:#}", rubric.grace));
     }
-    lines.extend(rubric.late.map(|rule| format!("late: {}", String::from(rule))));
-    lines.extend(rubric.late_days.map(|days| format!("late days per term: {days}")));
-    lines.extend(
-        rubric.late_days_per_deadline.map(|days| format!("late days per deadline: {days}")),
-    );
-    lines.extend(rubric.last_day.map(|day| format!("last day: {day}")));
-    lines.extend(rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}")));
-    lines.extend(rubric.seeds.map(|seeds| format!("seeds per test: {seeds}")));
+    if let Some(rule) = rubric.late {
+        lines.push(format!("late: {}", String::from(rule)));
+    }
+    if let Some(days) = rubric.late_days {
+        lines.push(format!("late days per term: {days}"));
+    }
+    if let Some(days) = rubric.late_days_per_deadline {
+        lines.push(format!("late days per deadline: {days}"));
+    }
+    if let Some(day) = rubric.last_day {
+        lines.push(format!("last day: {day}"));
+    }
+    if let Some(teams) = &rubric.teams {
+        lines.push(format!("team name prefix: {teams}"));
+    }
+    if let Some(seeds) = rubric.seeds {
+        lines.push(format!("seeds per test: {seeds}"));
+    }
     lines
 }
 
@@ -136,6 +148,7 @@ fn describe_deadlines(
     rubric: &Rubric,
     parts: &[String],
 ) -> String {
+    // Group the parts by the person's due time and the course's deadline.
     let mut groups: BTreeMap<(Timestamp, Timestamp), Vec<&str>> = BTreeMap::new();
     for part in parts {
         if let Some(Timing { deadline, due, .. }) = Timing::new(rubric, part, person, None) {

@@ -93,8 +93,9 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     let stubs = kit.stubs();
     let mut half_solved_files = stubs.clone();
     for path in kit.student_files.up_to(HALF_SOLVED_PART)?.iter().flat_map(|part| &part.files) {
-        half_solved_files
-            .extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
+        if let Some(bytes) = kit.reference.get(path) {
+            half_solved_files.insert(path.clone(), bytes.clone());
+        }
     }
 
     let mut class = vec![

@@ -42,7 +42,7 @@ impl Regrade {
                 regrade.solved = regrade.solved.max(result.conditions.solved.clone());
             }
             for (files, parts) in versions(store, student)? {
-                regrade.work.push(Work::Stored(files, parts));
+                regrade.work.push(Work::Stored { files, parts });
             }
 
             for mut attempt in store.attempts(&student.id)? {
@@ -51,7 +51,7 @@ impl Regrade {
                     student.parts.get(part).is_some_and(|newest| newest.files != earlier.files)
                 });
                 for (files, parts) in versions(store, &attempt.results)? {
-                    regrade.work.push(Work::Earlier(files, parts));
+                    regrade.work.push(Work::Earlier { files, parts });
                 }
             }
         }
@@ -115,7 +115,7 @@ pub(super) fn update_kept(store: &Store, options: Options) -> Result<(), CliErro
             let parts = [(part.clone(), result.clone())].into();
             cached.push(Student { id: submission.clone(), parts });
             let files = SubmittedFiles::from_stored(store, submission, result)?;
-            regrade.work.push(Work::Kept(files, vec![part.clone()], cached));
+            regrade.work.push(Work::Kept { files, parts: vec![part.clone()], cached });
             regrade.seeds.push((part.clone(), kept.seeds));
         }
     }

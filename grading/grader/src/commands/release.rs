@@ -17,38 +17,53 @@ use labs::error::CliError;
 use std::path::Path;
 use std::process::ExitCode;
 
+/// Where to look for the rubric and the class list before the first run.
+const DEFAULT_CLASS: &str = "class";
+
 /// Runs the command.
 ///
 /// # Errors
 /// Returns an error if the part is unknown, or the grades folder cannot be read or written.
 pub fn main(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
-    let mut part = arguments.part.to_lowercase();
-    kit.student_files.position(&part).map_err(CliError::usage)?;
+    let requested = arguments.part.to_lowercase();
+    let position = kit.student_files.position(&requested).map_err(CliError::usage)?;
     let store = Store::create(&arguments.grades.grades)?;
 
-    // What has been graded so far keeps its points, also in the grades of an earlier kit.
+    // Record the work that counts so far, so that it keeps its points. The grades of an earlier kit
+    // have no ledger yet.
     let gradebook = Gradebook::load(&store)?;
     Ledger::record(&store, &gradebook.rows)?;
 
+    // Record the release, and look for submissions that match the solutions.
     let mut state = RunState::load(&store)?;
-    if kit.student_files.part(&part).is_some_and(|part| part.standalone) {
+    let last_released = if kit.student_files.parts[position].standalone {
+        // No other lab builds on this part, so `state.solved` stays as it is.
         let mut releases = Releases::load(&store)?;
-        releases.add(&kit, Some(&part));
+        releases.add(&kit, Some(&requested));
         releases.save(&store)?;
+        requested
     } else {
-        part = store.released()?.unwrap_or_default().max(part);
-        state.solved = Some(part.clone());
+        // A release cannot be undone, so a later part that is already released remains the last
+        // one. This assumes that the names sort in the course's order: lab1, lab2a, lab2b, …
+        let last = match store.released()? {
+            Some(already_released) if already_released > requested => already_released,
+            _ => requested,
+        };
+        state.solved = Some(last.clone());
         state.save(&store)?;
-    }
+        last
+    };
     Releases::compare(&store, &kit)?;
     say!(
-        "Recorded in {} that the solutions up to {part} are released. Later commands use this.",
+        "Recorded in {} that the solutions up to {last_released} are released. Later commands use \
+         this.",
         store.path.display()
     );
 
+    // Warn about the students who can still hand in one of the released parts.
     let mut parts = kit.part_names();
-    parts.retain(|name| kit.is_released(name, Some(&part)));
+    parts.retain(|part| kit.is_released(part, Some(&last_released)));
     match read_class(&state.inputs, &gradebook, &kit) {
         Ok((rubric, people)) => warn_about_time(&parts, &rubric, &people, &gradebook),
         Err(error) => note!("cannot check whose time is still running: {error:#}"),
@@ -65,12 +80,14 @@ fn read_class(
     gradebook: &Gradebook,
     kit: &Kit,
 ) -> anyhow::Result<(Rubric, Vec<Person>)> {
-    let has_run = !inputs.class.as_os_str().is_empty();
-    let class = if has_run { &inputs.class } else { Path::new("class") };
-    let path = inputs.rubric.clone().or(naming::find_file(class, RUBRIC)?);
-    let path = path.filter(|path| path.is_file());
+    let class = inputs.recorded_class().unwrap_or(Path::new(DEFAULT_CLASS));
+
+    // Without a rubric file, the course's rules apply, or else those of the last run. Without a
+    // class list, the last run's students do.
+    let rubric_path = inputs.rubric.clone().or(naming::find_file(class, RUBRIC)?);
+    let rubric_path = rubric_path.filter(|path| path.is_file());
     let tests = KitArtifacts::stored_tests(kit);
-    let rubric = kit.rubric(&tests, path.as_deref(), gradebook.rubric.clone())?;
+    let rubric = kit.rubric(&tests, rubric_path.as_deref(), gradebook.rubric.clone())?;
     let people = match inputs.people.clone().or(naming::find_file(class, CLASS_LIST)?) {
         Some(path) if path.is_file() => ClassList::load(&path, &rubric)?.people,
         _ => gradebook.rows.iter().map(|row| row.member.person()).collect(),
@@ -93,7 +110,7 @@ fn warn_about_time(parts: &[String], rubric: &Rubric, people: &[Person], gradebo
         let mut names = Vec::new();
         for person in people {
             let due = person.deadline(part, deadline, &zone).checked_add(rubric.grace);
-            let days = rubric.usable_late_days(usable_late_days(person, part, rubric, gradebook));
+            let days = rubric.usable_late_days(unspent_late_days(person, part, rubric, gradebook));
             let end = add_days(&zone, due.unwrap_or(Timestamp::MAX), days as f64);
             if now < end {
                 names.push(format!("{} until {}", person.display_name(), format_time(&zone, end)));
@@ -109,10 +126,14 @@ fn warn_about_time(parts: &[String], rubric: &Rubric, people: &[Person], gradebo
     }
 }
 
-/// Returns the late days that a student has left, and those that the part already uses.
-fn usable_late_days(person: &Person, part: &str, rubric: &Rubric, gradebook: &Gradebook) -> u64 {
+/// Returns the late days that a student has not spent on other deadlines.
+fn unspent_late_days(person: &Person, part: &str, rubric: &Rubric, gradebook: &Gradebook) -> u64 {
     let budget = person.late_days.or(rubric.late_days).unwrap_or(0);
     let row = gradebook.rows.iter().find(|row| row.member.id == person.id);
     let Some(days) = row.and_then(|row| row.late_days.as_ref()) else { return budget };
-    budget.saturating_sub(days.total - days.remaining - days.used.get(part).unwrap_or(&0))
+
+    let spent = days.total - days.remaining;
+    let spent_on_part = days.used.get(part).copied().unwrap_or(0);
+    let spent_elsewhere = spent - spent_on_part;
+    budget.saturating_sub(spent_elsewhere)
 }

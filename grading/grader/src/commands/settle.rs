@@ -152,8 +152,8 @@ fn reviewed(student: &Student, rows: &[Row]) -> Student {
     let mut reviewed = student.clone();
     for row in rows {
         for (part, result) in &row.student.parts {
-            let is_own = row.member.submission_for(part) == Some(&student.id);
-            if is_own && result.has_ungraded_tests() && !is_pending(result) {
+            let is_same_submission = row.member.submission_for(part) == Some(&student.id);
+            if is_same_submission && result.has_ungraded_tests() && !is_pending(result) {
                 reviewed.parts.insert(part.clone(), result.clone());
             }
         }

@@ -65,15 +65,17 @@ fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
     summary::warn(gradebook);
 
     let published = seeds::published(store)?;
-    let parts = gradebook.rows.iter().flat_map(|row| &row.student.parts);
-    let secret =
-        parts.filter(|(name, part)| part.conditions.seeds.secret && !published.contains(name));
-    let secret: BTreeSet<&str> = secret.map(|(name, _)| name.as_str()).collect();
-    if !secret.is_empty() {
+    let mut unpublished = BTreeSet::new();
+    for (name, part) in gradebook.rows.iter().flat_map(|row| &row.student.parts) {
+        if part.conditions.seeds.secret && !published.contains(name) {
+            unpublished.insert(name.as_str());
+        }
+    }
+    if !unpublished.is_empty() {
         note!(
             "the pages do not show the results for {} yet. Run `cargo grade publish` to include \
              the results of a final run",
-            secret.into_iter().collect::<Vec<_>>().join(", ")
+            Vec::from_iter(unpublished).join(", ")
         );
     }
 
@@ -161,11 +163,11 @@ fn write_upload_archive(
     let mut instructions = BTreeSet::new();
     let mut recipients = BTreeSet::new();
     for submission in submissions {
-        let Some(path) = submission.feedback_path() else { continue };
+        let Some(page_path) = submission.feedback_path() else { continue };
         let readers = readers(&index, gradebook, submission);
         let Some(page) = page_for(gradebook, feedback, &readers) else { continue };
         recipients.extend(readers);
-        archive.insert(path, page);
+        archive.insert(page_path, page);
         instructions.insert(upload_instructions(submission.platform));
     }
     if archive.is_empty() {

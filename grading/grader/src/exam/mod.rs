@@ -194,6 +194,8 @@ impl<'a> Exam<'a> {
 
         let seed = student_seed(id, self.arguments.seed);
         let own_code = generator.checkout(store, row)?;
+
+        // Plant the bug in the student's own code, or else in the released solution.
         let mut fallback = None;
         let bug = match plant_bug(generator, &own_code, part, &partial_folder, seed)? {
             Ok(bug) => bug,

@@ -50,7 +50,7 @@ pub(super) fn main(
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {
         let id = &row.member.id;
         let student = match show::row(store, id) {
-            Ok(student) => student.member.id,
+            Ok(course_row) => course_row.member.id,
             Err(error) => {
                 note!("{error}");
                 continue;
@@ -66,12 +66,12 @@ pub(super) fn main(
             continue;
         }
         let first_failure = result.results.iter().find(|test| test.status != Status::Passed);
-        let (points, verdict) = match first_failure {
+        let (awarded, verdict) = match first_failure {
             None => (points, "the bug is fixed".to_owned()),
             Some(test) => (0.0, format!("{} still fails", test.test)),
         };
-        add(store, &student, part, points, &verdict)?;
-        say!("{student}: {} points, {verdict}", format_points(points));
+        award_points(store, &student, part, awarded, &verdict)?;
+        say!("{student}: {} points, {verdict}", format_points(awarded));
         print_answer(returned_dir, &solutions, id)?;
     }
 
@@ -104,7 +104,13 @@ fn print_answer(returned_dir: &Path, solutions: &Path, id: &str) -> Result<(), C
 
 /// Adds these points, unless the student already has points from this exam. If an earlier run
 /// awarded a different number, an instructor has to decide which one counts.
-fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Result<(), CliError> {
+fn award_points(
+    store: &Store,
+    id: &str,
+    part: &str,
+    points: f64,
+    verdict: &str,
+) -> Result<(), CliError> {
     let new = Adjustment {
         id: id.to_owned(),
         part: part.to_owned(),
@@ -112,8 +118,8 @@ fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Resul
         reason: format!("{REASON_PREFIX}{verdict}"),
         date: None,
     };
-    let existing = Adjustments::load(&store.path).map_err(CliError::usage)?;
-    let previous = existing
+    let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
+    let previous = adjustments
         .for_id(id)
         .find(|existing| existing.part == part && existing.reason.starts_with(REASON_PREFIX));
     if let Some(previous) = previous {

@@ -107,6 +107,7 @@ fn candidates<'a>(
         return candidates;
     };
 
+    // Add the attempts from before the newest one that were graded with the same seeds.
     for Attempt { submitted, results } in attempts.iter().rev() {
         let Some(result) = results.parts.get(part) else { continue };
         if submitted.time >= last.time || result.conditions.seeds != newest.conditions.seeds {
@@ -149,8 +150,14 @@ fn scored_candidates<'a>(
     candidates
 }
 
-/// The parts that share a deadline, each with its candidates.
-type Lab<'a> = Vec<(&'a String, Vec<Candidate<'a>>)>;
+/// The ways to grade one part.
+struct PartCandidates<'a> {
+    part: &'a String,
+    candidates: Vec<Candidate<'a>>,
+}
+
+/// The parts that share a deadline.
+type Lab<'a> = Vec<PartCandidates<'a>>;
 
 /// The candidates that have been chosen for some labs.
 #[derive(Clone, Default)]
@@ -185,20 +192,17 @@ impl Plan {
     fn add_lab(&self, lab: &Lab<'_>, limit: u64, free_days: u64, rubric: &Rubric) -> Option<Plan> {
         let mut plan = self.clone();
         let mut sum = 0.0;
-        for (part, candidates) in lab {
-            let mut allowed = Vec::new();
-            for (index, candidate) in candidates.iter().enumerate() {
-                if candidate.days_late <= limit {
-                    allowed.push((index, candidate.value(free_days, rubric)));
-                }
-            }
+        for PartCandidates { part, candidates } in lab {
+            let value = |index: usize| candidates[index].value(free_days, rubric);
+            let mut allowed = Vec::from_iter(0..candidates.len());
+            allowed.retain(|&index| candidates[index].days_late <= limit);
 
             // Of the candidates that earn the most, the least late one counts.
-            let best_value = allowed.iter().map(|(_, value)| *value).reduce(f64::max)?;
-            allowed.retain(|(_, value)| *value > best_value - EPSILON);
-            let (index, _) =
-                allowed.iter().min_by_key(|(index, _)| candidates[*index].days_late)?;
-            plan.chosen.insert((*part).clone(), *index);
+            let best_value = allowed.iter().copied().map(value).reduce(f64::max)?;
+            allowed.retain(|&index| value(index) > best_value - EPSILON);
+            let least_late =
+                allowed.into_iter().min_by_key(|&index| candidates[index].days_late)?;
+            plan.chosen.insert((*part).clone(), least_late);
             sum += best_value;
         }
         plan.values.push(sum);
@@ -212,9 +216,10 @@ fn best_plan(labs: &[Lab<'_>], budget: u64, rubric: &Rubric) -> Plan {
     // for each number of remaining late days is carried forward.
     let mut plans = BTreeMap::from([(budget, Plan::default())]);
     for lab in labs {
-        let candidates = lab.iter().flat_map(|(_, candidates)| candidates);
+        let candidates = lab.iter().flat_map(|part| &part.candidates);
         let limits: BTreeSet<u64> = candidates.map(|candidate| candidate.days_late).collect();
-        for (days_left, plan) in std::mem::take(&mut plans) {
+        let previous_plans = std::mem::take(&mut plans);
+        for (days_left, plan) in previous_plans {
             for limit in &limits {
                 let free_days = rubric.usable_late_days(days_left).min(*limit);
                 let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
@@ -247,14 +252,15 @@ pub(super) fn choose(
     for group in group_by_deadline(parts.iter(), member, rubric) {
         let mut lab = Lab::new();
         for part in group {
-            lab.push((part, scored_candidates(part, member, student, attempts, rubric)));
+            let candidates = scored_candidates(part, member, student, attempts, rubric);
+            lab.push(PartCandidates { part, candidates });
         }
         labs.push(lab);
     }
 
     // Apply the best combination of them.
     let chosen = best_plan(&labs, member.budget(rubric).unwrap_or(0), rubric).chosen;
-    for (part, candidates) in labs.iter().flatten() {
+    for PartCandidates { part, candidates } in labs.iter().flatten() {
         if let Some(EarlierAttempt { submitted, result }) = candidates[chosen[*part]].earlier {
             let is_earlier_attempt = student.parts[*part].files != result.files;
             let timing = Timing {

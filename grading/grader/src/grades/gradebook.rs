@@ -12,6 +12,7 @@ use crate::grades::late_days;
 use crate::grades::ledger::Ledger;
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
+use crate::grades::member::Timing;
 use crate::grades::record::{Points, Scoring, Status, Student, format_points, lab, lab_title};
 use crate::grades::released::Releases;
 pub use crate::grades::row::Row;
@@ -103,8 +104,9 @@ impl Results {
         let newest = member.submission.as_ref().and_then(|id| self.newest.get(id));
         let mut student = newest.cloned().unwrap_or_default();
         for (part, id) in &member.earlier {
-            let result = self.newest.get(id).and_then(|other| other.parts.get(part)).cloned();
-            student.parts.extend(result.map(|result| (part.clone(), result)));
+            if let Some(result) = self.newest.get(id).and_then(|other| other.parts.get(part)) {
+                student.parts.insert(part.clone(), result.clone());
+            }
             // The combined results no longer correspond to a single submission.
             student.id.clone_from(&member.id);
         }
@@ -251,7 +253,8 @@ fn course_parts() -> Vec<String> {
         .unwrap_or_default()
 }
 
-/// Returns whether points can be given for this name: a part, a lab or the total.
+/// Returns whether points can be given for this name: a part, a lab or the total. If the course's
+/// `parts` are unknown (empty), every name is accepted.
 fn is_part(parts: &[String], name: &str) -> bool {
     name == "total"
         || parts.is_empty()
@@ -291,7 +294,7 @@ impl Row {
         let bonus: f64 = adjustments.map(|adjustment| adjustment.points).sum();
 
         let mut points = self.student.points(lab_or_part);
-        // Files show hundredths, and all of them must show the same.
+        // Round to hundredths here, so that every table, page and export shows the same number.
         points.points = ((points.points - penalty + bonus) * 100.0).round() / 100.0;
         points
     }
@@ -362,8 +365,9 @@ impl Row {
     fn version_remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         for part in self.student.parts.keys() {
-            let timing = self.member.timing.get(part).filter(|timing| timing.is_earlier_attempt);
-            let Some(submitted) = timing.and_then(|timing| timing.submitted.as_ref()) else {
+            let Some(Timing { is_earlier_attempt: true, submitted: Some(submitted), .. }) =
+                self.member.timing.get(part)
+            else {
                 continue;
             };
             let version = match submitted.commit.as_ref().and_then(|id| id.get(..8)) {

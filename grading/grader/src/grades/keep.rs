@@ -162,7 +162,8 @@ impl<'a> Alternatives<'a> {
         // Explain what has changed, and what accepting the change would cost.
         let mut losses = Vec::new();
         for name in self.lowered_parts(without, row) {
-            let [old, new] = [row, without].map(|row| row.points(name).format_short());
+            let old = row.points(name).format_short();
+            let new = without.points(name).format_short();
             losses.push(format!("{name} from {old} to {new} points"));
         }
         let cause = describe_change(self.current, row, part);
@@ -199,7 +200,7 @@ fn comparable_points(row: &Row, part: &str) -> f64 {
     let points = row.points(part);
     let result = &row.student.parts[part];
     let is_recorded = result.files == row.entries[part].result.files;
-    points.points + if is_recorded { points.ungraded } else { 0.0 }
+    if is_recorded { points.points + points.ungraded } else { points.points }
 }
 
 /// Gives a part the submission time in its ledger entry. The student gets the later of the recorded
@@ -210,7 +211,8 @@ fn restore_time(row: &mut Row, part: &str, entry: &Entry) {
         member.own_late_days = entry.own_late_days;
     }
 
-    // If the course's deadline or grace period has changed, today's applies.
+    // Restore the recorded timing. If the course's deadline or grace period has changed, only the
+    // time of submission is restored, and today's deadline applies.
     let has_same_rules =
         entry.deadline == member.course_deadline(part, rubric) && entry.grace == rubric.grace;
     if let Some(recorded) = entry.timing.clone()
@@ -267,9 +269,10 @@ fn is_later_upload(current: &Row, kept: &Row, part: &str) -> bool {
 fn describe_change(current: &Row, kept: &Row, part: &str) -> String {
     let entry = &current.entries[part];
     let result = &current.student.parts[part];
-    let [old, new] = [kept, current].map(|row| row.member.timing.get(part));
-    let has_less_time = old.zip(new).is_some_and(|(old, new)| new.due < old.due)
-        || kept.member.own_late_days != current.member.own_late_days;
+    let old = kept.member.timing.get(part);
+    let new = current.member.timing.get(part);
+    let is_due_earlier = matches!((old, new), (Some(old), Some(new)) if new.due < old.due);
+    let has_less_time = is_due_earlier || kept.member.own_late_days != current.member.own_late_days;
 
     let other_submission =
         current.member.submission_for(part).filter(|id| **id != entry.submission);

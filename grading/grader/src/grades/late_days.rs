@@ -22,16 +22,17 @@ pub(super) fn group_by_deadline<'a>(
     member: &Member,
     rubric: &Rubric,
 ) -> Vec<Vec<&'a String>> {
-    // Parts with an unknown deadline come last, grouped by lab.
-    let mut groups: BTreeMap<(Timestamp, &str), Vec<&String>> = BTreeMap::new();
+    let mut by_deadline: BTreeMap<Timestamp, Vec<&String>> = BTreeMap::new();
+    let mut by_lab: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
     for part in parts {
-        let key = match member.course_deadline(part, rubric) {
-            Some(deadline) => (deadline, ""),
-            None => (Timestamp::MAX, lab(part)),
-        };
-        groups.entry(key).or_default().push(part);
+        match member.course_deadline(part, rubric) {
+            Some(deadline) => by_deadline.entry(deadline).or_default().push(part),
+            None => by_lab.entry(lab(part)).or_default().push(part),
+        }
     }
-    groups.into_values().collect()
+
+    // Parts with an unknown deadline come last, grouped by lab.
+    by_deadline.into_values().chain(by_lab.into_values()).collect()
 }
 
 /// Calculates a student's late days; `None` if the student has no late-day budget.
@@ -107,8 +108,8 @@ pub(crate) fn penalties(row: &Row) -> BTreeMap<String, f64> {
         if !is_accepted(member, part, None, rubric) {
             penalties.insert(part.clone(), points);
         } else if let Some(rule) = rubric.late {
-            let days = days - row.used_late_days(part);
-            penalties.insert(part.clone(), points - rule.apply_days(points, max, days));
+            let penalized_days = days - row.used_late_days(part);
+            penalties.insert(part.clone(), points - rule.apply_days(points, max, penalized_days));
         }
     }
     penalties

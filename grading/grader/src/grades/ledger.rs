@@ -170,7 +170,7 @@ fn new_entry(row: &Row, part: &str, versions: &[Student]) -> Option<Entry> {
     // Carry the previous entry's times over for as long as the work is the same.
     let now = Timestamp::now();
     let same_version = previous.filter(|entry| entry.result.files == result.files);
-    let same_results = previous.filter(|entry| entry.is_like(result));
+    let same_results = previous.filter(|entry| entry.has_same_files_or_outcomes(result));
     Some(Entry {
         submission: submission.clone(),
         result: result.clone(),

@@ -116,13 +116,12 @@ impl Member {
     /// Records when a part was due and when it was handed in, and with that whether it is late.
     pub fn set_timing(&mut self, part: &str, timing: Timing) {
         self.forget_timing(part);
-        let delay = timing
-            .submitted
-            .as_ref()
-            .map(|submitted| submitted.time.duration_since(timing.due).as_secs());
-        if let Some(delay) = delay.filter(|delay| *delay > 0) {
-            self.late.insert(part.to_owned(), Some(delay));
-            self.due.insert(part.to_owned(), timing.deadline);
+        if let Some(submitted) = &timing.submitted {
+            let delay = submitted.time.duration_since(timing.due).as_secs();
+            if delay > 0 {
+                self.late.insert(part.to_owned(), Some(delay));
+                self.due.insert(part.to_owned(), timing.deadline);
+            }
         }
         self.timing.insert(part.to_owned(), timing);
     }
@@ -140,14 +139,16 @@ impl Member {
         self.flags.insert(part.to_owned(), flags_for(part, submission, timing.as_ref(), rubric));
         self.flags.retain(|_, flags| !flags.is_empty());
 
+        // Record the timing. One without a time produces a warning, so skip it for Canvas, which
+        // says itself whether a submission is late.
         let has_time_and_deadline = timing.is_some() && submission.submitted_at.is_some();
-        // Canvas says whether a submission is late, so one that it does not mark is not reported as
-        // having no time.
         if let Some(timing) = timing
             && (has_time_and_deadline || submission.platform != Platform::Canvas)
         {
             self.set_timing(part, timing);
         }
+
+        // Without a time to compare, rely on the platform's mark. The delay is then unknown.
         if submission.marked_late && !has_time_and_deadline {
             self.late.insert(part.to_owned(), None);
             if let Some(deadline) = rubric.deadlines.get(part) {

@@ -20,14 +20,21 @@ pub struct Question {
     pub commands: Vec<String>,
 }
 
+/// A flag, and the parts that it concerns.
+pub(super) struct FlagGroup<'a> {
+    pub(super) flag: &'a Flag,
+    pub(super) parts: Vec<&'a str>,
+}
+
 impl Row {
-    /// Returns each distinct flag, with the parts that it concerns.
-    pub(super) fn grouped_flags(&self) -> Vec<(&Flag, Vec<&str>)> {
-        let mut groups: BTreeMap<&str, (&Flag, Vec<&str>)> = BTreeMap::new();
+    /// Groups the flags that have the same message.
+    pub(super) fn grouped_flags(&self) -> Vec<FlagGroup<'_>> {
+        let mut groups: BTreeMap<&str, FlagGroup<'_>> = BTreeMap::new();
         for (part, flags) in &self.member.flags {
             for flag in flags {
-                let (_, parts) = groups.entry(&flag.message).or_insert((flag, Vec::new()));
-                parts.push(part);
+                let group =
+                    groups.entry(&flag.message).or_insert(FlagGroup { flag, parts: Vec::new() });
+                group.parts.push(part);
             }
         }
         groups.into_values().collect()
@@ -62,15 +69,15 @@ impl Gradebook {
     pub(super) fn flag_questions(&self, row: &Row) -> Vec<Question> {
         let id = quote(&row.member.id);
         let mut questions = Vec::new();
-        for (flag, parts) in row.grouped_flags() {
+        for FlagGroup { flag, parts } in row.grouped_flags() {
             let options: String = parts.iter().map(|part| format!(" --part {part}")).collect();
             let choose = format!("choose {id} {}", parts[0]);
             let commands = match flag.concern {
                 Concern::Lower => {
-                    ["keep", "lower"].map(|word| format!("settle {id} {word}{options}"))
+                    ["keep", "lower"].map(|verdict| format!("settle {id} {verdict}{options}"))
                 }
                 Concern::Held | Concern::Match => {
-                    ["grade", "zero"].map(|word| format!("settle {id} {word}{options}"))
+                    ["grade", "zero"].map(|verdict| format!("settle {id} {verdict}{options}"))
                 }
                 Concern::Time { .. } => [format!("{choose} COMMIT --time TIME"), choose],
                 Concern::Version | Concern::Solution(_) => [format!("{choose} COMMIT"), choose],

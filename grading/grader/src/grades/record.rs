@@ -127,6 +127,11 @@ impl Student {
         parts.map(|(name, part)| part.scored(name).points()).sum()
     }
 
+    /// Returns the score for all labs, without penalties and adjustments.
+    pub(crate) fn total(&self) -> Points {
+        self.points("")
+    }
+
     /// Sets the ceilings of all parts from their results. `fraction` is the course's setting, if
     /// any.
     pub fn set_ceilings(&mut self, fraction: Option<f64>) {

@@ -171,7 +171,8 @@ impl Releases {
         let mut parts = Vec::new();
         for (part, result) in &row.student.parts {
             let Some(release) = self.0.get(part) else { continue };
-            let entry = row.entries.get(part).filter(|entry| entry.is_like(result));
+            let entry =
+                row.entries.get(part).filter(|entry| entry.has_same_files_or_outcomes(result));
             let is_new = entry.is_none_or(|entry| entry.unchanged_since > release.time);
             if is_new
                 && row.student.points(part).points > 0.0

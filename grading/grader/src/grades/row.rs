@@ -96,7 +96,7 @@ pub struct Entry {
 
 impl Entry {
     /// Returns whether a result is for the same version, or passes the same tests.
-    pub(super) fn is_like(&self, result: &PartResult) -> bool {
+    pub(super) fn has_same_files_or_outcomes(&self, result: &PartResult) -> bool {
         let old = self.result.results.iter().map(|test| test.status);
         self.result.files == result.files || old.eq(result.results.iter().map(|test| test.status))
     }

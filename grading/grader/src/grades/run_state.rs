@@ -16,7 +16,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const FILE: &str = "run.json";
 pub(super) const PENDING_REASON: &str = "The latest submission has not been graded yet.";
@@ -44,7 +44,7 @@ pub struct RunState {
 /// The files that a run read.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Inputs {
-    /// The folder or archive with the submissions.
+    /// The folder or archive with the submissions; empty if no run has recorded it.
     pub class: PathBuf,
     /// The hash of each submission's lab files.
     pub submissions: BTreeMap<String, String>,
@@ -56,6 +56,13 @@ pub struct Inputs {
     /// The class list, if there was one.
     #[serde(default)]
     pub people: Option<PathBuf>,
+}
+
+impl Inputs {
+    /// Returns the folder or archive with the submissions; `None` if no run has recorded it.
+    pub(crate) fn recorded_class(&self) -> Option<&Path> {
+        if self.class.as_os_str().is_empty() { None } else { Some(&self.class) }
+    }
 }
 
 /// The inputs that differ from those of the last run.
@@ -116,12 +123,14 @@ impl RunState {
         tests: &[Test],
         ids: &[String],
     ) {
-        let mut submissions =
-            self.parts.remove(part).map(|old| old.submissions).unwrap_or_default();
+        // Add the submissions to those of earlier runs.
+        let previous_plan = self.parts.remove(part);
+        let mut submissions = previous_plan.map(|plan| plan.submissions).unwrap_or_default();
         for (id, files) in self.inputs.submissions.iter().filter(|(id, _)| ids.contains(id)) {
             submissions
                 .insert(id.clone(), Expected { files: files.clone(), seeds: conditions.seeds });
         }
+
         let tests = tests.iter().filter(|test| test.part == part);
         let pending_results = tests
             .map(|test| TestResult::not_passed(test, Status::NotGraded, PENDING_REASON))
@@ -190,10 +199,13 @@ impl Store {
     /// # Errors
     /// Returns an error if the folder cannot be read.
     pub fn released(&self) -> Result<Option<String>, CliError> {
-        // Older folders record it only with the results.
+        // Older folders record it only with the results. Take the greatest name, which assumes that
+        // the names sort in the course's order.
         let results = self.students()?.into_iter().flat_map(|student| student.parts.into_values());
-        Ok(results
-            .map(|result| result.conditions.solved)
-            .fold(RunState::load(self)?.solved, Ord::max))
+        let mut last = RunState::load(self)?.solved;
+        for result in results {
+            last = last.max(result.conditions.solved);
+        }
+        Ok(last)
     }
 }

@@ -16,14 +16,18 @@ use std::collections::BTreeSet;
 const MAX_DIGITS: usize = 11;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// A personal data column: its header and a field accessor.
-type Column = (&'static str, fn(&Member) -> &String);
+/// A column with personal data.
+#[derive(Clone, Copy)]
+struct Column {
+    title: &'static str,
+    field: fn(&Member) -> &String,
+}
 
 const PERSONAL_COLUMNS: [Column; 4] = [
-    ("name", |member| &member.name),
-    ("email", |member| &member.email),
-    ("section", |member| &member.section),
-    ("group", |member| &member.group),
+    Column { title: "name", field: |member| &member.name },
+    Column { title: "email", field: |member| &member.email },
+    Column { title: "section", field: |member| &member.section },
+    Column { title: "group", field: |member| &member.group },
 ];
 
 /// Returns the grades as CSV, with one line per student and columns for each lab, the total, and
@@ -60,7 +64,8 @@ impl<'a> Layout<'a> {
     fn new(gradebook: &'a Gradebook) -> Layout<'a> {
         let Gradebook { rows, rubric, .. } = gradebook;
         let mut personal = PERSONAL_COLUMNS.to_vec();
-        personal.retain(|(_, field)| rows.iter().any(|row| !field(&row.member).is_empty()));
+        personal
+            .retain(|Column { field, .. }| rows.iter().any(|row| !field(&row.member).is_empty()));
         Layout {
             personal,
             labs: labs(rows.iter().map(|row| &row.student)),
@@ -72,7 +77,7 @@ impl<'a> Layout<'a> {
 
     fn header(&self) -> Vec<String> {
         let mut titles = vec!["id"];
-        titles.extend(self.personal.iter().map(|(title, _)| *title));
+        titles.extend(self.personal.iter().map(|column| column.title));
         titles.extend(&self.labs);
         titles.extend(["total", "not graded"]);
         if self.has_late_days {
@@ -85,7 +90,7 @@ impl<'a> Layout<'a> {
     /// Returns a student's cells, in the order of the header.
     fn cells(&self, row: &Row) -> Vec<String> {
         let mut cells = vec![text_cell(&row.member.id)];
-        for (_, field) in &self.personal {
+        for Column { field, .. } in &self.personal {
             cells.push(text_cell(field(&row.member)));
         }
 
@@ -154,9 +159,11 @@ fn would_be_converted(text: &str) -> bool {
         return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);
     }
 
+    // A number, a time or a numeric date, such as `1e5` or `1-12`.
     let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
     let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
 
+    // A date with the name of a month, such as `Sep-12`.
     let word: String =
         text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
     let is_month =

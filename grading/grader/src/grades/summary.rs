@@ -63,9 +63,10 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
     let mut names = Vec::new();
     for row in rows {
         let mut name = file_name(&row.member.id);
-        while !taken.insert(name.to_lowercase()) {
+        while taken.contains(&name.to_lowercase()) {
             name.push('_');
         }
+        taken.insert(name.to_lowercase());
         names.push(format!("{name}.html"));
     }
     names

@@ -12,6 +12,8 @@ use crate::grades::run_state::{PENDING_REASON, RunState};
 use crate::intake::{Concern, TimeSource};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Points are shown with two decimals, so a smaller excess is a rounding error.
+const MAX_ROUNDING_ERROR: f64 = 0.005;
 /// The advice for a class whose times are missing or can be forged.
 const TIMES_FILE_HINT: &str =
     "Save the platform's list of submission times as times.csv next to the submissions";
@@ -152,33 +154,40 @@ impl Row {
     /// Returns the message of each flag, with the parts that it concerns.
     pub fn flag_messages(&self) -> Vec<String> {
         let flags = self.grouped_flags().into_iter();
-        flags.map(|(flag, parts)| format!("{}: {}", parts.join(", "), flag.message)).collect()
+        flags.map(|group| format!("{}: {}", group.parts.join(", "), group.flag.message)).collect()
     }
 
     /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can
     /// cause that.
     pub fn range_warnings(&self) -> Vec<String> {
-        // The empty name stands for the total.
-        let mut names = BTreeSet::from([""]);
+        let mut names = BTreeSet::new();
         for adjustment in self.adjustments.iter().filter(|adjustment| adjustment.part != "total") {
-            names.insert(&adjustment.part);
+            names.insert(adjustment.part.as_str());
             names.insert(lab(&adjustment.part));
         }
-        names.into_iter().filter_map(|name| self.range_warning(name)).collect()
+
+        // An empty name would repeat the total.
+        names.remove("");
+
+        let mut warnings = Vec::from_iter(self.range_warning(self.total(), "in total"));
+        for name in names {
+            warnings.extend(self.range_warning(self.points(name), &format!("for {name}")));
+        }
+        warnings
     }
 
-    fn range_warning(&self, name: &str) -> Option<String> {
-        let Points { points, max, .. } = self.points(name);
+    /// Returns a warning if a score is out of range. `scope` says which score: `for lab2`.
+    fn range_warning(&self, score: Points, scope: &str) -> Option<String> {
+        let Points { points, max, .. } = score;
         let problem = if points < 0.0 {
             "less than zero".to_owned()
-        } else if points > max + 0.005 {
+        } else if points > max + MAX_ROUNDING_ERROR {
             format!("more than the maximum of {}", format_points(max))
         } else {
             return None;
         };
 
         let student = one_line(&self.member.display_name());
-        let scope = if name.is_empty() { "in total".to_owned() } else { format!("for {name}") };
         Some(format!(
             "{student} has {} points {scope}, which is {problem}. Check the adjustments",
             format_points(points)

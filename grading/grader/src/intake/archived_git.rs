@@ -11,7 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use tempfile::TempDir;
 
-/// The most that is copied. A repository that is larger has no history here.
+/// Maximum total size of the copied objects. A larger repository is treated as having no history.
 const MAX_BYTES: u64 = 256 * 1024 * 1024;
 
 /// A copy of a repository, which grows while its archive is read.
@@ -67,10 +67,11 @@ impl ArchivedGit {
             Some(folder) => folder,
             None => self.folder.insert(tempfile::tempdir()?),
         };
-        let parent = folder.path().join(&path[1]);
+        let [_objects, subfolder, name] = path else { unreachable!("checked by `is_object`") };
+        let parent = folder.path().join(subfolder);
         fs::create_dir_all(&parent)?;
         let mut limited_reader = reader.take(MAX_BYTES + 1 - self.bytes);
-        self.bytes += io::copy(&mut limited_reader, &mut File::create(parent.join(&path[2]))?)?;
+        self.bytes += io::copy(&mut limited_reader, &mut File::create(parent.join(name))?)?;
         Ok(())
     }
 

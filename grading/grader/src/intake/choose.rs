@@ -57,14 +57,15 @@ impl Match<'_> {
 /// Selects the student files from everything that was found, and adds notes about the rest.
 pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
     // A core in Python or of the student's own design changes which files are expected.
-    let has_python_core = collector.find_python_core();
-    let student_files = &if has_python_core {
+    let has_python_core = collector.retain_python_cores();
+    let expected_files = if has_python_core {
         student_files.for_python_style()
     } else if collector.has_own_core() {
         student_files.for_open_style()
     } else {
         student_files.clone()
     };
+    let student_files = &expected_files;
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
 
     // Match the candidates to workspace files, and rank the trees that they form.
@@ -113,9 +114,11 @@ pub(super) fn choose(mut collector: Collector, student_files: &StudentFiles) -> 
     if let (Some(sources), Some(root)) = (collector.kit_sources, trees.first()) {
         extracted.sources = sources_below(root, sources, &collector.candidates);
     }
-    if extracted.review_reason.is_none() {
+    if extracted.review_reason.is_none()
+        && let Some(error) = read_errors.first()
+    {
         // Flag a read error even if no file is missing. The unread one may be a newer version.
-        extracted.flags.extend(read_errors.first().cloned().map(Flag::version));
+        extracted.flags.push(Flag::version(error.clone()));
     }
     extracted.notes.extend(read_errors);
     extracted
@@ -228,7 +231,8 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
         matches.push(Match { file, candidate, matched_components, is_full_match });
     }
 
-    // Students' own projects may have files of the same name as a lab's.
+    // A file in `labs/projects/NAME` matches no file of another project, because students' own
+    // projects may use the same file names.
     if let Some([.., folder]) =
         components.windows(3).rfind(|names| names[..2] == ["labs", "projects"])
     {
@@ -257,13 +261,15 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
 /// Removes the candidates that match several files, and adds a note about each.
 fn without_ambiguous<'a>(matches: &[Match<'a>], notes: &mut Vec<String>) -> Vec<Match<'a>> {
     let mut unique = Vec::new();
-    for matches in matches.chunk_by(|left, right| std::ptr::eq(left.candidate, right.candidate)) {
-        match matches {
+    for same_candidate in
+        matches.chunk_by(|left, right| std::ptr::eq(left.candidate, right.candidate))
+    {
+        match same_candidate {
             [only] => unique.push(*only),
             _ => notes.push(format!(
                 "{} was ignored, because it could be {}. Submit it again inside its folder.",
-                matches[0].display_path(),
-                matches.iter().map(|candidate| candidate.file).collect::<Vec<_>>().join(" or ")
+                same_candidate[0].display_path(),
+                same_candidate.iter().map(|found| found.file).collect::<Vec<_>>().join(" or ")
             )),
         }
     }
@@ -319,12 +325,16 @@ struct Tree<'a> {
     files: BTreeSet<&'a str>,
 }
 
+/// A selected file, and the paths of its other versions.
+struct Duplicate<'a> {
+    used: &'a Match<'a>,
+    other_paths: BTreeSet<String>,
+}
+
 /// Returns notes about files with several versions. Files that occur in the same trees share one
 /// note.
 fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
-    /// A selected file, and the paths of its other versions.
-    type Copies<'a> = (&'a Match<'a>, BTreeSet<String>);
-    let mut copies_by_trees: BTreeMap<Vec<&[String]>, Vec<Copies<'_>>> = BTreeMap::new();
+    let mut copies_by_trees: BTreeMap<Vec<&[String]>, Vec<Duplicate<'_>>> = BTreeMap::new();
     for &chosen_match in chosen {
         let is_different_copy = |other: &&Match<'_>| {
             other.file == chosen_match.file && other.candidate.bytes != chosen_match.candidate.bytes
@@ -333,21 +343,22 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
         if !others.is_empty() {
             let trees =
                 std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
-            let others = others.iter().map(|other| other.display_path()).collect();
-            copies_by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
+            let other_paths = others.iter().map(|other| other.display_path()).collect();
+            let duplicate = Duplicate { used: chosen_match, other_paths };
+            copies_by_trees.entry(trees.collect()).or_default().push(duplicate);
         }
     }
 
     let mut notes = Vec::new();
     for files in copies_by_trees.values() {
-        let (first, others) = &files[0];
-        let used_path = first.display_path();
-        let others = names::list(others);
+        let Duplicate { used, other_paths } = &files[0];
+        let used_path = used.display_path();
+        let others = names::list(other_paths);
         notes.push(match files.len() {
             1 => format!(
                 "The submission contains several versions of {}: {used_path} was used, not \
                  {others}.",
-                first.file
+                used.file
             ),
             count => format!(
                 "The submission contains several versions of {count} files. For example, \

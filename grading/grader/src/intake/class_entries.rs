@@ -13,6 +13,7 @@ use anyhow::{Context, anyhow, bail};
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -127,7 +128,7 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
             let location = Location::Stored(input.slice(entry.raw_file_position(), entry.size()));
             pieces.push(Piece { name: name.to_owned(), location });
         }
-        true
+        ControlFlow::Continue(())
     })?;
     Ok(pieces)
 }

@@ -17,6 +17,7 @@ use labs::graded::source_text;
 use labs::student_files::{OWN_CORE, PYTHON_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 
 /// Maximum size of a source file, in bytes.
 pub(super) const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
@@ -27,6 +28,8 @@ const MAX_SUBMISSION_ARCHIVE_BYTES: u64 = 1024 * 1024 * 1024;
 /// Maximum number of bytes to decompress just to skip them. Students often include the build
 /// directory, which is about 2 GiB.
 const MAX_SKIPPED_BYTES: u64 = 4 * 1024 * 1024 * 1024;
+/// Maximum number of archives around a file that is read.
+const MAX_ARCHIVE_DEPTH: usize = 2;
 /// Maximum number of files and folders to visit.
 const MAX_ENTRIES: usize = 100_000;
 /// Maximum number of files that have the same name as a student file.
@@ -41,6 +44,12 @@ const SKIPPED_FOLDERS: [&str; 7] =
 
 fn is_skipped_folder(name: &str) -> bool {
     SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
+}
+
+/// Returns whether a file mentions the kit's Python module, as every core in Python does.
+fn uses_python_kit(candidate: &Candidate) -> bool {
+    let (text, _) = source_text::decode(&candidate.bytes);
+    text.contains("raftkit")
 }
 
 /// A candidate student file.
@@ -161,7 +170,7 @@ impl Collector {
 
     /// Removes the files that only have the name of a core in Python, such as a Rust student's
     /// script. Returns whether a core remains.
-    pub(super) fn find_python_core(&mut self) -> bool {
+    pub(super) fn retain_python_cores(&mut self) -> bool {
         let has_name = |candidate: &Candidate| {
             let name = candidate.path.last().map(|name| names::canonical_name(name));
             name.is_some_and(|name| PYTHON_CORE.ends_with(&format!("/{name}")))
@@ -169,7 +178,7 @@ impl Collector {
         self.candidates.retain(|candidate| {
             !has_name(candidate)
                 || candidate.path.join("/").ends_with(PYTHON_CORE)
-                || source_text::decode(&candidate.bytes).0.contains("raftkit")
+                || uses_python_kit(candidate)
         });
         self.candidates.iter().any(has_name)
     }
@@ -216,7 +225,9 @@ impl Collector {
             return FileHandling::Skip;
         }
         let attempt = numbered::attempt_of(&components);
-        if self.only_attempt.is_some() && attempt.is_some() && attempt != self.only_attempt {
+        if let (Some(wanted), Some(attempt)) = (self.only_attempt, attempt)
+            && attempt != wanted
+        {
             return FileHandling::Skip;
         }
 
@@ -235,7 +246,10 @@ impl Collector {
 
     /// Returns how to handle a file that does not have the name of a student file.
     fn classify_other(&self, name: &str, depth: usize) -> FileHandling {
-        if archives::extension_len(name).is_some() && depth < 2 && !name.starts_with('.') {
+        if archives::extension_len(name).is_some()
+            && depth < MAX_ARCHIVE_DEPTH
+            && !name.starts_with('.')
+        {
             FileHandling::Archive
         } else if name == numbered::SETTINGS_FILE {
             FileHandling::Settings
@@ -256,15 +270,15 @@ impl Collector {
             || !is_skipped_folder(name)
     }
 
-    /// Returns whether the limit on visited files has been reached, and if so records an error.
-    pub(super) fn is_full(&mut self) -> bool {
-        let is_full = self.entries > MAX_ENTRIES;
-        if is_full {
+    /// Records an error, and tells the reader to stop, once too many files have been visited.
+    pub(super) fn check_entry_limit(&mut self) -> ControlFlow<()> {
+        if self.entries > MAX_ENTRIES {
             self.record_read_error(format!(
                 "The submission contains more than {MAX_ENTRIES} files. The rest were ignored."
             ));
+            return ControlFlow::Break(());
         }
-        is_full
+        ControlFlow::Continue(())
     }
 
     /// Reads a file as a source file or an archive, according to `handling`.

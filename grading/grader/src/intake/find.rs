@@ -146,6 +146,7 @@ fn base_id(submission: &Submission) -> String {
         .unwrap_or_default()
 }
 
+/// Returns an unused ID for a submission. `name_counts` says how many have each [`base_id`].
 fn assign_id(
     submission: &Submission,
     name_counts: &BTreeMap<String, usize>,
@@ -206,11 +207,25 @@ fn disk_path(pieces: &[Piece]) -> Option<&Path> {
     }
 }
 
-/// Groups the entries by student, together with the information in their names.
-fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedName, Entry)>> {
+/// An entry of a class, with the information in its name.
+struct ParsedEntry {
+    parsed: ParsedName,
+    entry: Entry,
+}
+
+/// Identifies a student within a class.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct StudentKey {
+    /// Separates plain names from those of platforms, because one student's platform ID can equal
+    /// another student's folder name.
+    uses_commits: bool,
+    key: String,
+}
+
+/// Groups the entries by student.
+fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<ParsedEntry>> {
     let affixes = common_affixes(&entries);
-    // The key is whether the naming scheme takes times from commits, and the student's key in it.
-    let mut students: BTreeMap<(bool, String), Vec<(ParsedName, Entry)>> = BTreeMap::new();
+    let mut students: BTreeMap<StudentKey, Vec<ParsedEntry>> = BTreeMap::new();
     for entry in entries {
         if is_auxiliary(&entry) || is_metadata(&entry) {
             continue;
@@ -238,9 +253,9 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
             parsed.submitter.identifiers.insert(0, student.to_owned());
         }
 
-        // One student's platform ID can collide with another student's plain folder name.
-        let key = (parsed.platform.uses_commits(), parsed.key.clone());
-        students.entry(key).or_default().push((parsed, entry));
+        let key =
+            StudentKey { uses_commits: parsed.platform.uses_commits(), key: parsed.key.clone() };
+        students.entry(key).or_default().push(ParsedEntry { parsed, entry });
     }
     students.into_values().collect()
 }
@@ -249,39 +264,43 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
 /// or else the latest one. The result has no ID yet.
 fn latest_submission(
     class: &Path,
-    mut entries: Vec<(ParsedName, Entry)>,
+    mut entries: Vec<ParsedEntry>,
     notes: &mut Vec<String>,
 ) -> Submission {
-    entries.sort_by_cached_key(|(parsed, entry)| {
+    entries.sort_by_cached_key(|ParsedEntry { parsed, entry }| {
         (parsed.submitted_at, parsed.number, modified_time(entry), entry.name.clone())
     });
 
     // Separate the last entry, and those that were uploaded with it, from the earlier ones.
-    let (last, last_name) = entries
-        .last()
-        .map(|(parsed, entry)| (parsed.clone(), entry.name.clone()))
-        .expect("every student has at least one entry");
-    let (latest, earlier): (Vec<_>, Vec<_>) = entries
-        .into_iter()
-        .partition(|(parsed, entry)| is_same_upload(parsed, &last) || entry.name == last_name);
+    let last_entry = entries.last().expect("every student has at least one entry");
+    let last = last_entry.parsed.clone();
+    let last_name = last_entry.entry.name.clone();
+    let (latest, earlier): (Vec<_>, Vec<_>) =
+        entries.into_iter().partition(|ParsedEntry { parsed, entry }| {
+            is_same_upload(parsed, &last) || entry.name == last_name
+        });
     if !earlier.is_empty() {
         notes.push(superseded_note(&last, &last_name, &earlier));
     }
 
     let path = match &latest[..] {
-        [(_, entry)] => match disk_path(&entry.pieces) {
+        [ParsedEntry { entry, .. }] => match disk_path(&entry.pieces) {
             Some(path) => path.to_owned(),
             None => class.join(&entry.name),
         },
         _ => class.to_owned(),
     };
 
-    // With a folder, there is no way to tell which file was submitted last.
-    let number = if latest.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
+    // With a folder, there is no way to tell which file was submitted last, so use no number (0).
+    let number = if latest.iter().any(|ParsedEntry { entry, .. }| entry.is_folder) {
+        0
+    } else {
+        last.number
+    };
 
     // Give each file the name that the student chose, without the platform's additions.
     let mut pieces = Vec::new();
-    for (parsed, entry) in latest {
+    for ParsedEntry { parsed, entry } in latest {
         for mut piece in entry.pieces {
             if !entry.is_folder && !parsed.file.is_empty() {
                 piece.name.clone_from(&parsed.file);
@@ -322,8 +341,8 @@ fn is_same_upload(parsed: &ParsedName, last: &ParsedName) -> bool {
 }
 
 /// Says that the `earlier` entries are ignored, and whether their order is a guess.
-fn superseded_note(last: &ParsedName, last_name: &str, earlier: &[(ParsedName, Entry)]) -> String {
-    let is_order_known = earlier.iter().all(|(parsed, _)| {
+fn superseded_note(last: &ParsedName, last_name: &str, earlier: &[ParsedEntry]) -> String {
+    let is_order_known = earlier.iter().all(|ParsedEntry { parsed, .. }| {
         parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
             || parsed.number < last.number
     });
@@ -332,7 +351,8 @@ fn superseded_note(last: &ParsedName, last_name: &str, earlier: &[(ParsedName, E
     } else {
         " That is judged by the files' dates and names, so delete the others if it is wrong."
     };
-    let earlier = earlier.iter().map(|(_, entry)| names::display_name(&entry.name)).collect();
+    let earlier =
+        earlier.iter().map(|ParsedEntry { entry, .. }| names::display_name(&entry.name)).collect();
     format!(
         "{} was used because it is newer than {}.{caveat}",
         names::display_name(last_name),
@@ -405,13 +425,11 @@ fn read_text(piece: &Piece) -> Option<String> {
         Location::Disk(path) => {
             folder::open(path).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
         }
-        Location::Zipped(archive, index) => (**archive)
-            .clone()
-            .by_index(*index)
-            .ok()?
-            .take(MAX_TEXT_BYTES)
-            .read_to_end(&mut bytes)
-            .ok()?,
+        Location::Zipped(archive, index) => {
+            let mut archive = (**archive).clone();
+            let file = archive.by_index(*index).ok()?;
+            file.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
+        }
         Location::Stored(input) => {
             input.clone().take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
         }

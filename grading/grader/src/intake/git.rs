@@ -75,9 +75,10 @@ pub(super) struct Format {
 }
 
 impl Format {
-    /// Names an extension only if it is needed, because git refuses those that it does not know.
+    /// Returns the repository's configuration file. It names an extension only if it is needed,
+    /// because git refuses those that it does not know.
     fn config(self) -> String {
-        let version = u8::from(self.is_sha256 || self.is_reftable);
+        let version = if self.is_sha256 || self.is_reftable { 1 } else { 0 };
         let mut config = format!("[core]\nrepositoryformatversion = {version}\n");
         // In a bare repository, git would read `.gitattributes` and `.mailmap` from `HEAD`.
         config += "bare = false\n";
@@ -127,7 +128,8 @@ impl Git {
             git.write(&format!("{own_prefix}commondir"), b"../..\n")?;
         }
 
-        // This reads nothing of the student's, so a failure is the machine's.
+        // Check that git accepts the repository. The command reads nothing of the student's, so a
+        // failure is the machine's.
         let Err(error) = git.output(&["rev-parse", "--git-dir"]) else { return Ok(git) };
         let mut message = error.to_string();
         if message.contains("repository extension") || message.contains("'extensions.") {

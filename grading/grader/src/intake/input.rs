@@ -23,6 +23,9 @@ const END_SIGNATURE: &[u8] = b"PK\x05\x06";
 /// The signatures of an entry's two headers.
 const ENTRY_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"PK\x01\x02"];
 
+/// The read budget that is never used up.
+const UNLIMITED: u64 = u64::MAX;
+
 trait Source: Read + Seek + Send {}
 impl<T: Read + Seek + Send> Source for T {}
 
@@ -46,8 +49,8 @@ pub(super) struct Input {
     /// The block that was read last, and its position.
     block: Vec<u8>,
     block_offset: u64,
-    /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no
-    /// limit.
+    /// The remaining read budget in bytes, shared by all clones of this reader. It is [`UNLIMITED`]
+    /// except while a student's zip archive is being opened.
     read_budget: Arc<AtomicU64>,
 }
 
@@ -61,7 +64,7 @@ impl Input {
     /// Creates a reader for an open file.
     pub(super) fn new(mut file: impl Read + Seek + Send + 'static) -> io::Result<Input> {
         let length = file.seek(SeekFrom::End(0))?;
-        let read_budget = Arc::new(AtomicU64::new(u64::MAX));
+        let read_budget = Arc::new(AtomicU64::new(UNLIMITED));
         let source = Arc::new(Mutex::new(file));
         Ok(Input {
             source,
@@ -85,7 +88,7 @@ impl Input {
     /// Returns a reader for a subrange of these bytes.
     pub(super) fn slice(&self, start: u64, length: u64) -> Input {
         let length = length.min(self.length.saturating_sub(start));
-        let read_budget = Arc::new(AtomicU64::new(u64::MAX));
+        let read_budget = Arc::new(AtomicU64::new(UNLIMITED));
         let source = self.source.clone();
         let start = self.start + start;
         Input {
@@ -116,14 +119,18 @@ impl Input {
         // The budget only applies while the archive is being opened.
         let read_budget = self.read_budget.clone();
         let max_bytes = match origin {
-            Origin::Instructor => u64::MAX,
+            Origin::Instructor => UNLIMITED,
             Origin::Student => MAX_BYTES_TO_OPEN,
         };
         read_budget.store(max_bytes, Ordering::Relaxed);
 
-        let archive = zip::ZipArchive::new(self.clone())
-            .or_else(|error| zip::ZipArchive::new(self.without_trailing_data().ok_or(error)?));
-        read_budget.store(u64::MAX, Ordering::Relaxed);
+        let mut archive = zip::ZipArchive::new(self.clone());
+        if archive.is_err()
+            && let Some(trimmed) = self.without_trailing_data()
+        {
+            archive = zip::ZipArchive::new(trimmed);
+        }
+        read_budget.store(UNLIMITED, Ordering::Relaxed);
         archive
     }
 
@@ -154,7 +161,7 @@ impl Input {
         if budget < count {
             return Err(io::Error::other("its list of files cannot be found"));
         }
-        if budget != u64::MAX {
+        if budget != UNLIMITED {
             self.read_budget.store(budget - count, Ordering::Relaxed);
         }
 
@@ -187,7 +194,7 @@ impl Read for Input {
         }
 
         // Mask the zip64 record while a student's archive is being opened; see `unzip`.
-        if self.read_budget.load(Ordering::Relaxed) != u64::MAX
+        if self.read_budget.load(Ordering::Relaxed) != UNLIMITED
             && buffer[..filled].starts_with(ZIP64_SIGNATURE)
         {
             buffer[..ZIP64_SIGNATURE.len()].fill(0);

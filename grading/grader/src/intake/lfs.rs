@@ -9,7 +9,7 @@ use labs::graded::source_text;
 use labs::student_files::StudentFiles;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The specification's limit.
+/// Maximum size of a pointer, according to the specification.
 const MAX_POINTER_BYTES: usize = 1024;
 /// The first line of a pointer, in the current and in earlier versions.
 const VERSIONS: [&str; 3] = [
@@ -23,14 +23,15 @@ pub(super) fn pointer_hash(bytes: &[u8]) -> Option<String> {
     if bytes.len() > MAX_POINTER_BYTES {
         return None;
     }
-    let text = source_text::decode(bytes).0;
+    let (text, _) = source_text::decode(bytes);
     let mut lines = text.trim().lines();
     if !VERSIONS.contains(&lines.next()?.trim()) {
         return None;
     }
     // Extensions are listed before `oid`, each with the hash of its input. So the first hash is
     // that of the student's own file.
-    lines.find_map(|line| Some(line.split_once(" sha256:")?.1.trim().to_lowercase()))
+    let (_, hash) = lines.find_map(|line| line.split_once(" sha256:"))?;
+    Some(hash.trim().to_lowercase())
 }
 
 /// Replaces each pointer whose file is in the submission.
@@ -39,7 +40,7 @@ pub(super) fn replace_pointers(
     submission: &Submission,
     student_files: &StudentFiles,
 ) {
-    // A pointer is not an edit of the kit.
+    // Drop the kit's sources that are pointers, or they would look like edits of the kit.
     if let Some(sources) = &mut collector.kit_sources {
         sources.retain(|_, bytes| pointer_hash(bytes).is_none());
     }
@@ -78,8 +79,8 @@ pub(super) fn find_files(
     let mut files = BTreeMap::new();
     for candidate in collector.candidates {
         // An editor may have converted the line endings of the file in the folder.
-        let normalized = source_text::decode(&candidate.bytes).0.into_bytes();
-        for bytes in [candidate.bytes, normalized] {
+        let (normalized, _) = source_text::decode(&candidate.bytes);
+        for bytes in [candidate.bytes, normalized.into_bytes()] {
             let hash = hmac_sha256::Hash::hash(&bytes).map(|byte| format!("{byte:02x}")).concat();
             if hashes.contains(&hash) {
                 files.insert(hash, bytes);

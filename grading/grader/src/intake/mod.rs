@@ -79,8 +79,8 @@ pub struct Submission {
     time_source: TimeSource,
     /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
-    /// The platform's number for the last submitted file, if any. Later submissions have higher
-    /// numbers.
+    /// The platform's number for the last submitted file; 0 if there is none. Later submissions
+    /// have higher numbers.
     pub number: u64,
     /// Whether the identifying number could have been forged by the student as part of a file name.
     pub may_be_forged: bool,
@@ -317,15 +317,19 @@ impl Reader<'_> {
         // If the submission contains numbered attempts, read the one that counts again by itself,
         // so that the others neither fill its gaps nor use up its limits.
         let mut collector = self.read_pieces(None);
-        let (attempt, attempt_note) = collector.attempts.choose().unzip();
-        if attempt.is_some() {
-            collector = self.read_pieces(attempt);
+        let attempt = collector.attempts.choose();
+        let attempt_number = attempt.as_ref().map(|attempt| attempt.number);
+        if attempt_number.is_some() {
+            collector = self.read_pieces(attempt_number);
         }
 
         let checkout = self.choose_files(collector);
-        let mut extracted = self.prefer_last_commit(checkout, attempt);
-        extracted.notes.extend(attempt_note.clone());
-        ExtractedFiles { attempt_note, ..extracted }
+        let mut extracted = self.prefer_last_commit(checkout, attempt_number);
+        if let Some(attempt) = attempt {
+            extracted.notes.push(attempt.note.clone());
+            extracted.attempt_note = Some(attempt.note);
+        }
+        extracted
     }
 
     /// If the submission is a repository, returns the files of its last commit instead of those

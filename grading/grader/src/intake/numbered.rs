@@ -20,11 +20,17 @@ pub(super) struct NumberedAttempts {
     pub(super) active: Option<u64>,
 }
 
+/// The attempt that counts.
+pub(super) struct ChosenAttempt {
+    pub(super) number: u64,
+    /// Tells the student which attempt was graded, and why.
+    pub(super) note: String,
+}
+
 impl NumberedAttempts {
-    /// Returns the number of the attempt that counts, and a note that says so. Returns `None` if
-    /// there are fewer than two attempts, or if a lab file is outside all of them: the numbered
-    /// folders are then only backups.
-    pub(super) fn choose(&self) -> Option<(u64, String)> {
+    /// Returns the attempt that counts. Returns `None` if there are fewer than two attempts, or if
+    /// a lab file is outside all of them: the numbered folders are then only backups.
+    pub(super) fn choose(&self) -> Option<ChosenAttempt> {
         if self.found.len() < 2 || self.found.contains(&None) {
             return None;
         }
@@ -37,7 +43,7 @@ impl NumberedAttempts {
         let note = format!(
             "The submission contains several attempts. Number {number}, {reason}, was graded."
         );
-        Some((number, note))
+        Some(ChosenAttempt { number, note })
     }
 }
 

@@ -17,7 +17,7 @@ pub(super) struct ParsedName {
     pub(super) submitter: Identity,
     pub(super) submitted_at: Option<Timestamp>,
     pub(super) late: bool,
-    /// The platform's number for the file, if any. Later files have higher numbers.
+    /// The platform's number for the file; 0 if there is none. Later files have higher numbers.
     pub(super) number: u64,
     /// Whether the number may be part of a name that the student chose.
     pub(super) may_be_forged: bool,
@@ -105,10 +105,14 @@ fn autolab(name: &str, is_folder: bool) -> Option<ParsedName> {
     let (before, rest) = name.split_once('@')?;
     let (domain, rest) = rest.split_once('_')?;
     let rest = rest.strip_prefix(&format!("{before}@{domain}_")).unwrap_or(rest);
-    let (version, user, file) = match (rest.split_once('_')?, before.split_once('_')) {
-        ((version, file), _) if is_number(version) => (version, before, file),
-        (_, Some((version, user))) if is_number(version) => (version, user, rest),
-        _ => return None,
+
+    // The name is either `USER@DOMAIN_VERSION_FILE` or `VERSION_USER@DOMAIN_FILE`.
+    let (next_word, after_next_word) = rest.split_once('_')?;
+    let (version, user, file) = if is_number(next_word) {
+        (next_word, before, after_next_word)
+    } else {
+        let (version, user) = before.split_once('_').filter(|(version, _)| is_number(version))?;
+        (version, user, rest)
     };
     let number = version.parse().ok()?;
     let email = format!("{user}@{domain}");

@@ -17,6 +17,11 @@ use std::io::{self, Read};
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 /// Maximum length of a reference's full name.
 const MAX_NAME_BYTES: usize = 255;
+/// The number of hexadecimal digits in an object ID.
+const SHA1_DIGITS: usize = 40;
+const SHA256_DIGITS: usize = 64;
+/// Where the header of a version 2 reftable names its hash function.
+const REFTABLE_HASH_NAME: std::ops::Range<usize> = 24..28;
 /// The files and folders of a git directory that say which commit a revision names.
 const ENTRIES: [&str; 9] = [
     "HEAD",
@@ -68,8 +73,10 @@ impl Refs {
     fn read_folder(&mut self, folder: &Folder, prefix: &str, parent: &str) -> io::Result<()> {
         for (name, kind) in folder.entries()? {
             let path = format!("{parent}{name}");
+            if !Refs::needs(&path) {
+                continue;
+            }
             match kind {
-                _ if !Refs::needs(&path) => {}
                 Kind::Folder => self.read_folder(&folder.folder(&name)?, prefix, &(path + "/"))?,
                 Kind::File => self.add(format!("{prefix}{path}"), &mut folder.file(&name)?)?,
                 Kind::Link | Kind::Other => {}
@@ -113,14 +120,14 @@ impl Refs {
     pub(super) fn format(&self) -> Format {
         let is_reftable = self.is_reftable();
         let is_sha256 = if is_reftable {
-            // The header of version 2 ends with the name of the hash function.
+            // Read the header of the first table.
             let table = self.text("reftable/tables.list").lines().next().unwrap_or_default();
             self.files.get(&format!("reftable/{table}")).is_some_and(|table| {
-                table.starts_with(b"REFT\x02") && table.get(24..28) == Some(b"s256")
+                table.starts_with(b"REFT\x02") && table.get(REFTABLE_HASH_NAME) == Some(b"s256")
             })
         } else {
             self.head_from_files(&branches(&self.refs_from_files()))
-                .is_ok_and(|commit| commit.len() == 64)
+                .is_ok_and(|commit| commit.len() == SHA256_DIGITS)
         };
         Format { is_sha256, is_reftable }
     }
@@ -230,7 +237,8 @@ impl Refs {
 
     /// Tells git which remote branch each branch tracks.
     pub(super) fn copy_upstreams(&self, git: &Git) -> Result<(), RepositoryError> {
-        // Git parses this file as data. The added setting makes the search succeed.
+        // Let git search a copy of the student's configuration, as data. Add a setting that always
+        // matches, because a search without results fails.
         let config = format!("{}\n[branch \"none\"]\nremote = .\n", self.text("config"));
         git.write("untrusted", config.as_bytes())?;
         let search = ["--file=.git/untrusted", "--no-includes", "-z", "--get-regexp"];
@@ -285,6 +293,7 @@ fn default_commit(branches: &Branches) -> Result<String, RepositoryError> {
 /// Returns an object ID. Anything that git could interpret as an option is rejected.
 pub(super) fn parse_object_id(text: &str) -> Option<String> {
     let id = text.trim();
-    let is_valid = matches!(id.len(), 40 | 64) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_valid = matches!(id.len(), SHA1_DIGITS | SHA256_DIGITS)
+        && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_valid { Some(id.to_owned()) } else { None }
 }

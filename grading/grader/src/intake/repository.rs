@@ -72,11 +72,9 @@ pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
 
 /// Collects the files of the last commit. Returns `None` if this is not a repository.
 pub(super) fn collect(path: &Path, mut collector: Collector) -> Option<Result<Collector>> {
-    Some(
-        Repository::at(path)?
-            .and_then(|repository| repository.read(&repository.commit, &mut collector))
-            .map(|()| collector),
-    )
+    let opened = Repository::at(path)?;
+    let result = opened.and_then(|repository| repository.read(&repository.commit, &mut collector));
+    Some(result.map(|()| collector))
 }
 
 impl Repository {
@@ -218,7 +216,7 @@ impl Repository {
         let mut lines = BufReader::new(stdout);
         let mut blobs = Vec::new();
         let mut has_entries = false;
-        while !collector.is_full() {
+        while collector.check_entry_limit().is_continue() {
             let mut line = Vec::new();
             let result = (&mut lines).take(MAX_OUTPUT_BYTES).read_until(0, &mut line);
             if result.map_err(|error| process.failure(error))? == 0 {
@@ -325,11 +323,14 @@ fn parse_commit(line: &str) -> Option<SubmissionTime> {
 /// the lab files, so this never counts as a defect that grading can work around.
 fn early_exit(process: Process) -> RepositoryError {
     let unexplained = process.failure("its output is incomplete");
-    process.finish().err().map_or(unexplained, |error| RepositoryError::Failure(error.to_string()))
+    match process.finish() {
+        Ok(_) => unexplained,
+        Err(error) => RepositoryError::Failure(error.to_string()),
+    }
 }
 
-/// Records the files that git reported as missing. It also does so if it cannot read them, and then
-/// prints a warning.
+/// Records the files that git reported as missing. Git reports unreadable files as missing too, but
+/// then prints a `warning`, which is otherwise empty.
 fn reject_missing(collector: &mut Collector, paths: &[&String], warning: &str) {
     let problem = if warning.is_empty() {
         "is missing from this clone, which is partial or damaged. Clone it again without --filter."
@@ -347,6 +348,7 @@ fn reject_missing(collector: &mut Collector, paths: &[&String], warning: &str) {
 fn check_self_contained(objects: &Folder) -> Result<()> {
     let io_error = |error| RepositoryError::io("list its objects", &error);
     for (name, kind) in objects.entries().map_err(io_error)? {
+        // Check the entry and, for a folder, the entries directly inside it.
         let inner = match kind {
             Kind::Folder => objects.folder(&name).and_then(|folder| folder.entries()),
             _ => Ok(Vec::new()),

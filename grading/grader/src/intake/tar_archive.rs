@@ -6,6 +6,7 @@
 use super::collect::{Anomaly, Collector, FileHandling};
 use super::names;
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 use tar::{Archive, Entry, EntryType, PaxExtensions};
 
 /// Maximum size of a record that describes the next file.
@@ -32,7 +33,7 @@ pub(super) fn read_archive(
             (_, EntryType::Directory) => {}
             _ => collector.record_anomaly(Anomaly::SpecialFile, &path),
         }
-        !collector.is_full()
+        collector.check_entry_limit()
     });
 
     // Reaching the limit also fails the read, but has its own message.
@@ -44,7 +45,7 @@ pub(super) fn read_archive(
 }
 
 /// A callback for an entry, with its name, type and contents. It returns whether to continue.
-type Visit<'a> = dyn FnMut(&str, EntryType, &mut Entry<'_, &mut dyn Read>) -> bool + 'a;
+type Visit<'a> = dyn FnMut(&str, EntryType, &mut Entry<'_, &mut dyn Read>) -> ControlFlow<()> + 'a;
 
 /// Visits each file, folder and link of an archive.
 pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<()> {
@@ -65,12 +66,14 @@ pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io
                 let path = PaxExtensions::new(&record)
                     .flatten()
                     .find(|extension| extension.key_bytes() == b"path");
-                long_name = path.map(|path| path.value_bytes().to_owned()).or(long_name);
+                if let Some(path) = path {
+                    long_name = Some(path.value_bytes().to_owned());
+                }
             }
             EntryType::XGlobalHeader | EntryType::GNULongLink => {}
             _ => {
                 let name = long_name.take().unwrap_or_else(|| entry.path_bytes().into_owned());
-                if !visit(&String::from_utf8_lossy(&name), kind, &mut entry) {
+                if visit(&String::from_utf8_lossy(&name), kind, &mut entry).is_break() {
                     break;
                 }
             }

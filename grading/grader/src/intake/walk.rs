@@ -47,7 +47,7 @@ fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
     };
 
     for (name, kind) in entries {
-        if collector.is_full() {
+        if collector.check_entry_limit().is_break() {
             return;
         }
         let path = names::join_path(path, &name);

@@ -29,7 +29,7 @@ pub(super) fn read_archive(collector: &mut Collector, path: &str, input: Input, 
         }
     };
     for index in 0..archive.len() {
-        if collector.is_full() {
+        if collector.check_entry_limit().is_break() {
             break;
         }
         let Ok(name) = entry_name(&archive, index) else {
@@ -50,11 +50,12 @@ pub(super) fn entry_name(archive: &ZipArchive<Input>, index: usize) -> ZipResult
     if entry.flags().as_u16() & UTF8_NAMES != 0 {
         return Ok(String::from_utf8_lossy(entry.name_raw()).into_owned());
     }
-    let decode = |byte: &u8| {
-        let upper_half = byte.checked_sub(128).and_then(|index| CP437.chars().nth(index.into()));
-        upper_half.unwrap_or(char::from(*byte))
-    };
-    Ok(entry.name_raw().iter().map(decode).collect())
+    Ok(entry.name_raw().iter().copied().map(decode_cp437).collect())
+}
+
+fn decode_cp437(byte: u8) -> char {
+    let upper_half = byte.checked_sub(128).and_then(|index| CP437.chars().nth(index.into()));
+    upper_half.unwrap_or(char::from(byte))
 }
 
 /// Reads an entry, if it is needed.

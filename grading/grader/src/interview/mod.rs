@@ -82,11 +82,15 @@ struct Choice {
 }
 
 /// What identifies a question: what it shows, and its text.
-type QuestionKey = (String, String);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QuestionKey {
+    diagram: String,
+    text: String,
+}
 
 impl Question {
     fn key(&self) -> QuestionKey {
-        (self.diagram_before.clone(), self.text.clone())
+        QuestionKey { diagram: self.diagram_before.clone(), text: self.text.clone() }
     }
 }
 
@@ -140,7 +144,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
             without_questions += 1;
         }
 
-        // Write the student's sheet.
+        // Write the student's sheet. The seed selects one of the part's tasks, if it has any.
         let task = part_tasks.get(seed as usize % part_tasks.len().max(1)).copied();
         let is_solution =
             kit.is_solution(&part, &store.load_files(&row.student.parts[&part].files)?);
@@ -373,8 +377,9 @@ impl QuizGenerator {
         count: usize,
         seed: u64,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
-        let [first, count, seed] =
-            [first as u64, count as u64, seed].map(|number| number.to_string());
+        let first = first.to_string();
+        let count = count.to_string();
+        let seed = seed.to_string();
         let numeric_options =
             ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let reference = self.kit.root.to_string_lossy();
@@ -386,7 +391,11 @@ impl QuizGenerator {
         if !questions.is_empty() {
             return Ok(Ok(questions));
         }
-        Ok(result.and(Err(anyhow!("no questions could be generated for this code"))))
+        let reason = match result {
+            Ok(()) => anyhow!("no questions could be generated for this code"),
+            Err(error) => error,
+        };
+        Ok(Err(reason))
     }
 }
 

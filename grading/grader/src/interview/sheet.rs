@@ -18,10 +18,12 @@ details { margin-top: 8px; }
 
 /// Escapes text, and formats what is between backticks as code.
 fn render_inline_code(text: &str) -> Html {
-    let format = |(index, piece)| {
-        if index % 2 == 1 { html!("<code>{}</code>", piece) } else { Html::from(piece) }
-    };
-    text.split('`').enumerate().map(format).collect()
+    let mut html = Html::default();
+    for (index, piece) in text.split('`').enumerate() {
+        let is_code = index % 2 == 1;
+        html += if is_code { html!("<code>{}</code>", piece) } else { Html::from(piece) };
+    }
+    html
 }
 
 pub(super) struct Sheet<'a> {
@@ -105,19 +107,20 @@ impl Sheet<'_> {
     /// Only the files that the questions name are printed on paper.
     fn listings(&self) -> Html {
         let Ok(questions) = &self.questions else { return Html::default() };
+
+        // Collect the file names in locations such as `election.rs:12`, which choices can be too.
         let choices =
             questions.iter().flat_map(|question| &question.choices).map(|choice| &choice.text);
         let locations = questions.iter().flat_map(|question| &question.lines).chain(choices);
-        let names: Vec<&str> =
-            locations.filter_map(|location| Some(location.rsplit_once(':')?.0)).collect();
+        let named_files: Vec<&str> = locations
+            .filter_map(|location| location.rsplit_once(':'))
+            .map(|(file, _)| file)
+            .collect();
 
         let mut html = Html::default();
         for (path, bytes) in &self.code {
-            let class = if names.contains(&path.rsplit('/').next().unwrap_or(path)) {
-                "code"
-            } else {
-                "screen"
-            };
+            let file_name = path.rsplit('/').next().unwrap_or(path);
+            let class = if named_files.contains(&file_name) { "code" } else { "screen" };
             html += html!("<div class=\"{}\"><h2>{}</h2>\n<pre>\n", class, path);
             for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
                 html += html!("{:>4}  {}\n", number, line);

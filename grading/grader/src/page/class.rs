@@ -47,26 +47,26 @@ fn histogram(students: &[&Student], lab: &str, title: &str) -> Html {
     let scores =
         students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
     // Ungraded points must not count as zero.
-    let (points, ungraded): (Vec<_>, Vec<_>) = scores.partition(|points| points.ungraded == 0.0);
+    let (graded, ungraded): (Vec<_>, Vec<_>) = scores.partition(|points| points.ungraded == 0.0);
     let ungraded_note = match ungraded.len() {
         0 => Html::default(),
         count => {
             html!("<p class=\"soft\">{} not fully graded yet, and not included here.</p>\n", count)
         }
     };
-    if points.is_empty() {
+    if graded.is_empty() {
         return html!("<h2>{}</h2>\n{}\n", title, ungraded_note);
     }
 
     // Count the students in each bin. Full points belong to the last one.
-    let max = points.iter().map(|points| points.max).fold(0.0, f64::max);
+    let max = graded.iter().map(|points| points.max).fold(0.0, f64::max);
     let mut counts = [0_usize; HISTOGRAM_BINS];
-    for score in &points {
-        let share = score.points / score.max * HISTOGRAM_BINS as f64;
-        counts[(share as usize).min(HISTOGRAM_BINS - 1)] += 1;
+    for score in &graded {
+        let bin = (score.points / score.max * HISTOGRAM_BINS as f64) as usize;
+        counts[bin.min(HISTOGRAM_BINS - 1)] += 1;
     }
 
-    let mut sorted: Vec<f64> = points.iter().map(|score| score.points).collect();
+    let mut sorted: Vec<f64> = graded.iter().map(|score| score.points).collect();
     sorted.sort_by(f64::total_cmp);
     let median = sorted[(sorted.len() - 1) / 2].midpoint(sorted[sorted.len() / 2]);
     let mut html = html!(
@@ -133,31 +133,45 @@ fn common_failures(students: &[&Student]) -> Html {
     )
 }
 
+/// How many students have each result in one test.
+#[derive(Default)]
+struct StatusCounts {
+    passed: usize,
+    failed: usize,
+    not_graded: usize,
+}
+
 /// Returns the number of students who passed each test.
 fn pass_counts(students: &[&Student]) -> Html {
-    // Count each test's results, in the order of `Status`: passed, failed, not graded.
-    let mut tests: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
+    let mut tests: BTreeMap<&str, StatusCounts> = BTreeMap::new();
     for result in students.iter().flat_map(|student| student.results()) {
-        tests.entry(&result.test).or_default()[result.status as usize] += 1;
+        let counts = tests.entry(&result.test).or_default();
+        match result.status {
+            Status::Passed => counts.passed += 1,
+            Status::Failed => counts.failed += 1,
+            Status::NotGraded => counts.not_graded += 1,
+        }
     }
+
     let mut html = html!(
         "<h2>All tests</h2>\n<table>\n<tr><th>test</th><th class=\"number\">passed</th><th \
          class=\"number\">failed</th><th class=\"number\">not graded</th><th></th></tr>\n",
     );
-    for (test, counts) in tests {
-        let total = counts.iter().sum::<usize>().max(1) as f64;
-        let classes = ["passed", "failed", "not-graded"];
-        let bar = counts.iter().zip(classes).map(|(count, class)| {
-            let percent = format!("{:.1}", *count as f64 / total * 100.0);
-            html!("<i class=\"{}\" style=\"width:{}%\"></i>", class, percent)
-        });
-        let cells = counts.iter().map(|count| html!("<td class=\"number\">{}</td>", count));
+    for (test, StatusCounts { passed, failed, not_graded }) in tests {
+        let total = (passed + failed + not_graded) as f64;
+        let mut cells = Html::default();
+        let mut bar = Html::default();
+        for (class, count) in [("passed", passed), ("failed", failed), ("not-graded", not_graded)] {
+            let percent = format!("{:.1}", count as f64 / total * 100.0);
+            cells += html!("<td class=\"number\">{}</td>", count);
+            bar += html!("<i class=\"{}\" style=\"width:{}%\"></i>", class, percent);
+        }
         html += html!(
             "<tr><td><code>{}</code></td>{}<td><div class=\"bar\" \
              aria-hidden=\"true\">{}</div></td></tr>\n",
             test,
-            cells.collect::<Html>(),
-            bar.collect::<Html>()
+            cells,
+            bar
         );
     }
     html!("{}</table>\n", html)

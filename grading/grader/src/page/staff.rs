@@ -31,10 +31,15 @@ impl Column {
     /// Returns the column for a part or a lab. An empty name stands for the total.
     fn points(name: &str, rows: &[Row]) -> Column {
         let title = if name.is_empty() { "total" } else { name };
-        let column = Column::new(title, "number", rows, |row| match row.points(name) {
-            _ if row.member.standing.is_excused(name) => "excused".to_owned(),
-            points if points == Points::default() => String::new(),
-            points => points.format_short(),
+        let column = Column::new(title, "number", rows, |row| {
+            let points = row.points(name);
+            if row.member.standing.is_excused(name) {
+                "excused".to_owned()
+            } else if points == Points::default() {
+                String::new()
+            } else {
+                points.format_short()
+            }
         });
         Column { max: rows.iter().map(|row| row.points(name).max).reduce(f64::max), ..column }
     }
@@ -45,7 +50,7 @@ impl Column {
         html!("<th class=\"{}\"><button>{}{}</button></th>", self.class, &self.title, max)
     }
 
-    /// A narrow window shows the title in each cell.
+    /// Returns a student's cell. It repeats the title, which a narrow window shows in each cell.
     fn cell(&self, index: usize) -> Html {
         let text = &self.cells[index];
         html!("<td class=\"{}\" data-title=\"{}\">{}</td>", self.class, &self.title, text)
@@ -56,11 +61,13 @@ impl Column {
 pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let rows = &gradebook.rows;
     let columns = columns(gradebook);
-    let (open, others): (Vec<usize>, Vec<usize>) =
+
+    // List the students who need a decision first.
+    let (undecided, others): (Vec<usize>, Vec<usize>) =
         (0..rows.len()).partition(|index| !gradebook.questions(&rows[*index]).is_empty());
 
     let mut lines = Html::default();
-    for &index in open.iter().chain(&others) {
+    for &index in undecided.iter().chain(&others) {
         let member = &rows[index].member;
         lines += html!(
             "<tr><td><a href=\"{}\">{}</a> <span class=\"soft\">{}</span></td>{}<td>{}</td></tr>\n",
@@ -84,7 +91,7 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
         &title,
         caveats(&gradebook.caveats),
         gradebook.time_notes().iter().map(|note| html!("<p>{}</p>\n", note)).collect::<Html>(),
-        open.len(),
+        undecided.len(),
         rows.len(),
         columns.iter().map(Column::heading).collect::<Html>(),
         lines,
@@ -101,8 +108,9 @@ fn columns(gradebook: &Gradebook) -> Vec<Column> {
         Column::new("team", "", rows, |row| row.member.group.clone()),
     ];
 
-    let parts = BTreeSet::from_iter(rows.iter().flat_map(|row| row.student.parts.keys()));
-    for parts in Vec::from_iter(parts).chunk_by(|left, right| lab(left) == lab(right)) {
+    // Add a column for each part, and one for the sum of each lab with several parts.
+    let all_parts = BTreeSet::from_iter(rows.iter().flat_map(|row| row.student.parts.keys()));
+    for parts in Vec::from_iter(all_parts).chunk_by(|left, right| lab(left) == lab(right)) {
         columns.extend(parts.iter().map(|part| Column::points(part, rows)));
         if parts.len() > 1 {
             let sum = Column::points(lab(parts[0]), rows);
@@ -141,7 +149,9 @@ fn extensions(row: &Row) -> String {
         let time = format_time(&row.rubric.time_zone(), due);
         clauses.push(format!("{} until {time}", parts.join(", ")));
     }
-    clauses.extend(row.member.own_late_days.map(|days| format!("{days} late days")));
+    if let Some(days) = row.member.own_late_days {
+        clauses.push(format!("{days} late days"));
+    }
     clauses.join("; ")
 }
 

@@ -132,20 +132,27 @@ fn results(part: &PartResult, shared: &[&TestResult], secret: &BTreeSet<String>)
     )
 }
 
-/// Whether two tests did not even run, for the same reason, such as a compile error.
+/// Returns whether two tests did not even run, for the same reason, such as a compile error. Such a
+/// result has no seed.
 fn is_same_problem(left: &TestResult, right: &TestResult) -> bool {
     left.reason.is_some()
-        && left.seed.or(right.seed).is_none()
-        && (&left.reason, &left.report) == (&right.reason, &right.report)
+        && left.seed.is_none()
+        && right.seed.is_none()
+        && left.reason == right.reason
+        && left.report == right.report
 }
 
 /// Returns an example of each problem that kept several tests from running.
 fn shared_problems(student: &Student) -> Vec<&TestResult> {
-    let is_second = |result: &&TestResult| {
-        let mut same = student.results().filter(|other| is_same_problem(result, other));
-        same.nth(1).is_some_and(|second| std::ptr::eq(second, *result))
-    };
-    student.results().filter(is_second).collect()
+    // Take each problem once, from the second test that has it.
+    let mut examples = Vec::new();
+    for (index, result) in student.results().enumerate() {
+        let earlier = student.results().take(index);
+        if earlier.filter(|other| is_same_problem(result, other)).count() == 1 {
+            examples.push(result);
+        }
+    }
+    examples
 }
 
 fn test_row(result: &TestResult, shared_problem: Option<usize>, secret: &BTreeSet<String>) -> Html {

@@ -17,6 +17,9 @@ use unicode_normalization::UnicodeNormalization;
 /// The name of the file.
 pub const FILE: &str = "adjustments.toml";
 
+/// An adjustment must add or deduct fewer points than this.
+const POINTS_LIMIT: f64 = 100_000.0;
+
 /// The header of a new file.
 const FILE_HEADER: &str = "# Manual grade adjustments. They are applied every time the grades are written; edit or delete them here.
 ";
@@ -52,19 +55,24 @@ impl Adjustment {
     /// # Errors
     /// Returns an error if the submission or part is unknown. The message suggests similar names.
     pub fn check(&self, ids: &[String], parts: &[String]) -> anyhow::Result<()> {
-        let check_name = |kind: &str, name: &str, names: &[String]| {
-            if names.iter().any(|candidate| candidate == name) {
-                return Ok(());
-            }
-            match &suggest::nearest(name, names)[..] {
-                [] => bail!("unknown {kind} `{name}`"),
-                suggestions => {
-                    bail!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or "))
-                }
-            }
-        };
         check_name("submission", &self.id, ids)?;
         if self.part == default_part() { Ok(()) } else { check_name("part", &self.part, parts) }
+    }
+
+    /// Returns whether two adjustments are equal apart from their dates.
+    fn is_duplicate_of(&self, other: &Adjustment) -> bool {
+        Adjustment { date: other.date.clone(), ..self.clone() } == *other
+    }
+}
+
+/// Fails unless `name` is one of `names`. `kind` says what it names, for the message.
+fn check_name(kind: &str, name: &str, names: &[String]) -> anyhow::Result<()> {
+    if names.iter().any(|candidate| candidate == name) {
+        return Ok(());
+    }
+    match &suggest::nearest(name, names)[..] {
+        [] => bail!("unknown {kind} `{name}`"),
+        suggestions => bail!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or ")),
     }
 }
 
@@ -160,35 +168,37 @@ impl Adjustments {
     /// Returns an error if the file cannot be parsed or written.
     pub fn append(grades: &Path, new: Adjustment) -> anyhow::Result<AppendOutcome> {
         let existing = Adjustments::load(grades)?;
-        let is_same = |adjustment: &&Adjustment| {
-            Adjustment { date: None, ..(*adjustment).clone() }
-                == Adjustment { date: None, ..new.clone() }
-        };
-        if let Some(adjustment) = existing.entries.iter().find(is_same) {
+        if let Some(adjustment) = existing.entries.iter().find(|entry| entry.is_duplicate_of(&new))
+        {
             return Ok(AppendOutcome::Duplicate(adjustment.clone()));
         }
+
+        // Refuse to append UTF-8 to a file in another encoding. Zero bytes indicate UTF-16.
         let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
         let io_error = |error: std::io::Error| anyhow!("cannot write {}: {error}", path.display());
-        let old = std::fs::read(&path).unwrap_or_default();
-        if std::str::from_utf8(&old).is_err() || old.contains(&0) {
+        let contents = std::fs::read(&path).unwrap_or_default();
+        if std::str::from_utf8(&contents).is_err() || contents.contains(&0) {
             bail!("{} is not UTF-8. Save it as UTF-8, and run the command again", path.display());
         }
+
+        // Format the entry, after the header in a new file, and otherwise on a new line.
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
         let entry =
             toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
-        let prefix = match old.last() {
+        let prefix = match contents.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
         let text = format!("{prefix}\n[[adjustment]]\n{entry}");
+
         let mut file =
             OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
         // A single write keeps concurrent entries from interleaving. If the disk is full, the
         // partial entry is removed.
         if let Err(error) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
-            let _ = file.set_len(old.len() as u64);
+            let _ = file.set_len(contents.len() as u64);
             return Err(io_error(error));
         }
         Ok(AppendOutcome::New)
@@ -201,7 +211,7 @@ impl Adjustments {
 /// Returns an error if the text is not a number.
 pub fn parse_points(text: &str) -> anyhow::Result<f64> {
     let number = text.trim().replace('−', "-").replace(',', ".").parse::<f64>();
-    let points = number.ok().filter(|points| points.is_finite() && points.abs() < 100_000.0);
+    let points = number.ok().filter(|points| points.is_finite() && points.abs() < POINTS_LIMIT);
     points.with_context(|| {
         format!("invalid points `{text}`; expected a number, for example +5 or -2.5")
     })

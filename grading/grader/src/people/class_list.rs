@@ -1,7 +1,11 @@
 //! `class.csv`: the class list.
+//!
+//! The parser's errors and notes continue a sentence that starts with the file's name, which
+//! [`ClassList::load`] adds. They therefore start with `, line 7: `, with `: ` or with a space.
 
 use super::columns::{self, Columns, Field};
 use super::extensions::DeadlineColumns;
+use super::roles::Role;
 use super::{Extension, Rubric, Standing, cells, roles, standing, teams};
 use crate::naming::fuzzy_key;
 use anyhow::{Context, anyhow, bail};
@@ -105,7 +109,8 @@ impl ClassList {
     pub(crate) fn load_people(path: &Path) -> anyhow::Result<Vec<Person>> {
         let (text, name) = super::read(path)?;
         let result = ClassList::parse_with_lines(&text, None);
-        Ok(result.map_err(|error| anyhow!("{name}{error:#}"))?.0.people)
+        let (roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
+        Ok(roster.people)
     }
 
     /// Parses the text of the file.
@@ -197,7 +202,7 @@ pub(super) struct Table {
 
 impl Table {
     fn is_staff(&self, row: &StringRecord) -> bool {
-        roles::is_student(&self.columns.first_cell(Field::Role, row)) == Some(false)
+        roles::classify(&self.columns.first_cell(Field::Role, row)) == Role::Staff
     }
 
     /// Returns notes about staff and unknown roles.
@@ -210,7 +215,8 @@ impl Table {
         }
 
         let roles = self.rows.iter().map(|row| self.columns.first_cell(Field::Role, row));
-        for role in BTreeSet::from_iter(roles.filter(|role| roles::is_student(role).is_none())) {
+        for role in BTreeSet::from_iter(roles.filter(|role| roles::classify(role) == Role::Unknown))
+        {
             notes.push(format!(
                 ": unknown role `{role}`; people with this role count as students. If they are \
                  staff, delete their lines"
@@ -289,7 +295,8 @@ impl Table {
         let Some(index) = header_index else { return Ok(None) };
         let line = line_of(&rows[index]);
         let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
-        let titles = rows.drain(..=index).next_back().unwrap_or_default();
+        let titles = rows[index].clone();
+        rows.drain(..=index);
 
         if let Some(row) = rows.iter().find(|row| has_unclosed_quote(row, delimiter)) {
             let line = line_of(row);
@@ -340,6 +347,7 @@ fn full_name(columns: &Columns, row: &StringRecord) -> String {
     }
 }
 
+/// Reads the person in a row; `None` if it names nobody, or is a summary or a placeholder.
 fn parse_person(
     columns: &Columns,
     row: &StringRecord,

@@ -22,12 +22,22 @@ pub(super) enum Field {
     ExtraDays,
 }
 
-/// Column names without spaces and punctuation, least ambiguous first. They include the headers
-/// used by Canvas, Moodle, Gradescope, Brightspace, GitHub Classroom and Classroom 50.
-const SPELLINGS: [(Field, &[&str]); 10] = [
-    (
-        Field::Id,
-        &[
+/// The titles by which a field's column is recognized.
+struct KnownTitles {
+    field: Field,
+    /// The title to suggest after a typo.
+    suggested: &'static str,
+    /// All titles, without spaces and punctuation, least ambiguous first.
+    spellings: &'static [&'static str],
+}
+
+/// The titles include those that Canvas, Moodle, Gradescope, Brightspace, GitHub Classroom and
+/// Classroom 50 use.
+const KNOWN_TITLES: [KnownTitles; 10] = [
+    KnownTitles {
+        field: Field::Id,
+        suggested: "id",
+        spellings: &[
             "id",
             "studentid",
             "sid",
@@ -44,10 +54,11 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
             "identifier",
             "userid",
         ],
-    ),
-    (
-        Field::Login,
-        &[
+    },
+    KnownTitles {
+        field: Field::Login,
+        suggested: "login",
+        spellings: &[
             "login",
             "username",
             "loginid",
@@ -59,24 +70,67 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
             "githublogin",
             "account",
         ],
-    ),
-    (Field::Email, &["email", "emailaddress", "mail", "emails", "mailaddress", "emailadresse"]),
-    (Field::Name, &["name", "fullname", "student", "studentname", "displayname", "names"]),
-    (Field::First, &["firstname", "givenname", "forename", "first", "vorname"]),
-    (Field::Last, &["lastname", "surname", "familyname", "last", "nachname"]),
-    (Field::Section, &["section", "sections", "tutorial", "recitation"]),
-    (
-        Field::Group,
-        &["group", "groupname", "team", "teamname", "gruppe", "groups", "gruppen", "teams"],
-    ),
-    (Field::Role, &["role", "roles", "courserole", "rolle", "rollen"]),
-    (Field::ExtraDays, &["extradays", "extraday", "extensiondays", "extension"]),
+    },
+    KnownTitles {
+        field: Field::Email,
+        suggested: "email",
+        spellings: &["email", "emailaddress", "mail", "emails", "mailaddress", "emailadresse"],
+    },
+    KnownTitles {
+        field: Field::Name,
+        suggested: "name",
+        spellings: &["name", "fullname", "student", "studentname", "displayname", "names"],
+    },
+    KnownTitles {
+        field: Field::First,
+        suggested: "firstname",
+        spellings: &["firstname", "givenname", "forename", "first", "vorname"],
+    },
+    KnownTitles {
+        field: Field::Last,
+        suggested: "lastname",
+        spellings: &["lastname", "surname", "familyname", "last", "nachname"],
+    },
+    KnownTitles {
+        field: Field::Section,
+        suggested: "section",
+        spellings: &["section", "sections", "tutorial", "recitation"],
+    },
+    KnownTitles {
+        field: Field::Group,
+        suggested: "group",
+        spellings: &[
+            "group",
+            "groupname",
+            "team",
+            "teamname",
+            "gruppe",
+            "groups",
+            "gruppen",
+            "teams",
+        ],
+    },
+    KnownTitles {
+        field: Field::Role,
+        suggested: "role",
+        spellings: &["role", "roles", "courserole", "rolle", "rollen"],
+    },
+    KnownTitles {
+        field: Field::ExtraDays,
+        suggested: "extra days",
+        spellings: &["extradays", "extraday", "extensiondays", "extension"],
+    },
 ];
 
-/// A column whose title is one of the [`SPELLINGS`].
+/// The spellings of [`Field::Group`] that announce several groups per cell.
+const GROUP_LIST_SPELLINGS: [&str; 3] = ["groups", "gruppen", "teams"];
+
+/// A column with one of the [`KNOWN_TITLES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Column {
     field: Field,
+    /// The title, without spaces and punctuation.
+    spelling: &'static str,
     /// The position of the title among the field's spellings. A lower rank is less ambiguous.
     rank: usize,
     /// The position of the column in a row.
@@ -88,7 +142,7 @@ struct Column {
 pub(super) struct Columns {
     /// The recognized columns, with the least ambiguous titles first.
     recognized: Vec<Column>,
-    /// The number of further columns that are recognized elsewhere.
+    /// The number of columns about deadlines, excuses and teams, which other modules read.
     other_count: usize,
     /// Notes about columns whose names may contain typos.
     pub(super) notes: Vec<String>,
@@ -109,11 +163,7 @@ impl Columns {
 
     /// Returns whether the group column's header implies several groups per cell.
     pub(super) fn has_group_lists(&self) -> bool {
-        /// The rank of `groups`. The spellings from there on are plurals.
-        const FIRST_PLURAL_RANK: usize = 5;
-        self.recognized
-            .iter()
-            .any(|column| column.field == Field::Group && column.rank >= FIRST_PLURAL_RANK)
+        self.recognized.iter().any(|column| GROUP_LIST_SPELLINGS.contains(&column.spelling))
     }
 
     /// Returns the non-empty cells of a row with this kind of data.
@@ -163,11 +213,11 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
     Ok(columns)
 }
 
-/// Looks up a title, without its spaces and punctuation, in the [`SPELLINGS`].
+/// Looks up a title, without its spaces and punctuation, in the [`KNOWN_TITLES`].
 fn recognize(key: &str, index: usize) -> Option<Column> {
-    for (field, spellings) in SPELLINGS {
+    for KnownTitles { field, spellings, .. } in KNOWN_TITLES {
         if let Some(rank) = spellings.iter().position(|spelling| *spelling == key) {
-            return Some(Column { field, rank, index });
+            return Some(Column { field, spelling: spellings[rank], rank, index });
         }
     }
     None
@@ -180,7 +230,7 @@ fn check_unique(columns: &[Column], titles: &StringRecord) -> anyhow::Result<()>
         // their titles must differ.
         let is_repeatable = matches!(column.field, Field::Id | Field::Login);
         let duplicate = columns[..position].iter().find(|other| {
-            other.field == column.field && (!is_repeatable || other.rank == column.rank)
+            other.field == column.field && (!is_repeatable || other.spelling == column.spelling)
         });
         let Some(duplicate) = duplicate else { continue };
 
@@ -198,15 +248,14 @@ fn check_unique(columns: &[Column], titles: &StringRecord) -> anyhow::Result<()>
 
 /// Returns a note if an unknown title resembles that of a column which the table lacks.
 fn typo_note(title: &str, recognized: &[Column]) -> Option<String> {
-    let mut missing_titles = Vec::new();
-    for (field, spellings) in SPELLINGS {
-        if recognized.iter().all(|column| column.field != field) {
-            missing_titles.push(spellings[0].to_owned());
-        }
-    }
+    let mut missing = Vec::from_iter(&KNOWN_TITLES);
+    missing.retain(|known| recognized.iter().all(|column| column.field != known.field));
 
-    let suggestions = suggest::nearest(&fuzzy_key(title), &missing_titles);
-    let suggestion = suggestions.first()?;
-    let suggestion = if suggestion == "extradays" { "extra days" } else { suggestion };
+    // Compare the titles without their spaces and punctuation.
+    let keys: Vec<String> = missing.iter().map(|known| fuzzy_key(known.suggested)).collect();
+    let nearest_keys = suggest::nearest(&fuzzy_key(title), &keys);
+    let nearest_key = nearest_keys.first()?;
+    let suggestion =
+        missing.iter().find(|known| fuzzy_key(known.suggested) == *nearest_key)?.suggested;
     Some(format!("ignoring the unknown column `{}`; did you mean `{suggestion}`?", clean(title)))
 }

@@ -186,9 +186,16 @@ fn split_words(text: &str) -> Option<Vec<Word>> {
     None
 }
 
+/// What a column's title says about its cells.
+struct Interpretation {
+    /// The lab or part; empty for all of them.
+    scope: String,
+    meaning: Meaning,
+}
+
 /// Returns the lab that a title names, and what the column holds. `has_budget` is whether the
 /// course gives students late days.
-fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
+fn interpret(title: &str, has_budget: bool) -> Option<Interpretation> {
     let key = fuzzy_key(title);
     let title = Title::parse(&key)?;
     if title.scope == "lab" {
@@ -228,7 +235,7 @@ fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     } else {
         return None;
     };
-    Some((title.scope, meaning))
+    Some(Interpretation { scope: title.scope, meaning })
 }
 
 /// Returns whether this module or [`standing`] reads a column with this title.
@@ -264,7 +271,9 @@ impl DeadlineColumns {
         let mut columns: Vec<Column> = Vec::new();
         let mut notes = Vec::new();
         for (index, title) in titles.iter().map(clean).enumerate() {
-            let Some((scope, meaning)) = interpret(&title, rubric.late_days.is_some()) else {
+            let Some(Interpretation { scope, meaning }) =
+                interpret(&title, rubric.late_days.is_some())
+            else {
                 if looks_relevant(&title) && !standing::is_read(&title) {
                     notes.push(format!(
                         "the column `{title}` is not used. For extensions, name it `extra days`, \
@@ -320,6 +329,8 @@ impl DeadlineColumns {
         if is_empty(&cell) {
             return Ok(());
         }
+
+        // A budget replaces the number of late days, and an extra budget adds to it.
         if let Meaning::Budget | Meaning::ExtraBudget = column.meaning {
             let days = parse_days(&cell).ok().filter(|days| days.fract() == 0.0);
             let days = days.with_context(|| {
@@ -333,6 +344,7 @@ impl DeadlineColumns {
             person.late_days = Some(base + days as u64);
             return Ok(());
         }
+
         match self.length(column.meaning, &cell)? {
             Length::Days(days) if column.scope.is_empty() => {
                 person.extra_days = person.extra_days.max(days)

@@ -53,6 +53,7 @@ impl Index {
                 add(&mut index.names, normalize(&name), position);
             }
             add(&mut index.groups, normalize(&person.group), position);
+
             let words = person.other_ids.iter().map(String::as_str).chain([
                 person.id.as_str(),
                 login,
@@ -144,22 +145,19 @@ impl Index {
                 return if is_one_group { Ok(people.clone()) } else { Err(people.clone()) };
             }
         }
-        self.similar(identity)
-    }
 
-    /// Returns people with similar names as candidates. A similar name is never enough to assign a
-    /// submission.
-    fn similar(&self, identity: &Identity) -> Result<People, People> {
-        let find_similar = |word: &String| self.similar.get(&fuzzy_key(word)).cloned();
-        match identity
-            .identifiers
-            .iter()
-            .find_map(find_similar)
-            .or_else(|| identity.identifiers.iter().find_map(|word| self.by_login_suffix(word)))
-        {
+        // A similar name is never enough to assign a submission, so it only yields candidates.
+        match self.find_similar(identity) {
             Some(candidates) => Err(candidates),
             None => Ok(People::new()),
         }
+    }
+
+    /// Returns the people whose name or login resembles one of these identifiers.
+    fn find_similar(&self, identity: &Identity) -> Option<People> {
+        let words = &identity.identifiers;
+        let similar = words.iter().find_map(|word| self.similar.get(&fuzzy_key(word)));
+        similar.cloned().or_else(|| words.iter().find_map(|word| self.by_login_suffix(word)))
     }
 
     /// Returns the people whose login is a suffix of a word, as in `lab2-alice`. If both `brown`
@@ -198,14 +196,14 @@ impl Index {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for name in names {
             // A person's number and email address may contain the same login.
-            let before: BTreeSet<String> =
-                self.login_prefixes(name).into_iter().map(|(before, _)| before).collect();
-            for before in before {
-                *counts.entry(before).or_default() += 1;
+            let prefixes: BTreeSet<String> =
+                self.login_prefixes(name).into_iter().map(|(prefix, _)| prefix).collect();
+            for prefix in prefixes {
+                *counts.entry(prefix).or_default() += 1;
             }
         }
-        let (before, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        if count > 1 { Some(before) } else { None }
+        let (prefix, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        if count > 1 { Some(prefix) } else { None }
     }
 }
 
@@ -241,14 +239,17 @@ fn index_file_names(platform: Platform, people: &[Person]) -> FileNames {
 
 /// Returns a name as written and, if it has the form `Last, First`, also as `First Last`.
 fn name_forms(name: &str) -> Vec<String> {
-    let reversed =
-        name.split_once(',').map(|(last, first)| format!("{} {}", first.trim(), last.trim()));
-    std::iter::once(name.to_owned()).chain(reversed).collect()
+    let mut forms = vec![name.to_owned()];
+    if let Some((last, first)) = name.split_once(',') {
+        forms.push(format!("{} {}", first.trim(), last.trim()));
+    }
+    forms
 }
 
 /// Returns a name in every order in which a platform may write it: `Alice Brown` can also be
 /// `Brown, Alice`.
 fn name_rotations(name: &str) -> Vec<String> {
+    // Start from the last form, which is `First Last`.
     let name = name_forms(name).pop().unwrap_or_default();
     let parts: Vec<&str> = name.split_whitespace().collect();
     (0..parts.len()).map(|first| [&parts[first..], &parts[..first]].concat().join(" ")).collect()

@@ -7,6 +7,8 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 use std::fmt;
 
+const SECONDS_PER_DAY: i64 = 86_400;
+
 /// How late a submission is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lateness {
@@ -16,19 +18,22 @@ pub struct Lateness {
 
 /// Returns the same local time some days later, even if the clocks change in between.
 pub(crate) fn add_days(zone: &TimeZone, time: Timestamp, days: f64) -> Timestamp {
-    let rest = SignedDuration::from_secs((days.fract() * 86_400.0) as i64);
+    let rest = SignedDuration::from_secs((days.fract() * SECONDS_PER_DAY as f64) as i64);
     let local = time.to_zoned_datetime(zone.clone()).checked_add((days.trunc() as i64).days());
     local.and_then(|local| local.timestamp().checked_add(rest)).unwrap_or(Timestamp::MAX)
 }
 
 /// Returns the number of days that have begun between a deadline and a later time.
 pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -> u64 {
-    /// A commit can claim any date.
+    /// Bounds the result, because a commit can claim any date.
     const MAX_DAYS: i64 = 100_000;
-    // Delays are stored in whole seconds.
+    // Drop fractions of a second, because delays are stored in whole seconds.
     let time = Timestamp::from_second(time.as_second()).unwrap_or(time);
-    // A change of the clocks moves the end of a day by less than a day.
-    let min_days = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
+
+    // Search for the first day that does not end before `time`. Start one day below the number of
+    // 24-hour periods, because a change of the clocks moves the end of a day by less than a day.
+    let min_days =
+        (time.duration_since(deadline).as_secs() / SECONDS_PER_DAY - 1).clamp(0, MAX_DAYS);
     let days = (min_days..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
     days.unwrap_or(MAX_DAYS) as u64
 }
@@ -46,10 +51,11 @@ pub(crate) fn is_before_last_day(
     match rubric.last_day {
         Some(LastDay::After(days)) => own_days <= days,
         Some(LastDay::On(date)) => {
-            // The grace period may reach into the next day.
+            // Count from the deadline without its grace period, which may reach into the next day.
             let deadline = course_due.checked_sub(rubric.grace).unwrap_or(course_due);
-            let days = (date - zone.to_datetime(deadline).date()).get_days();
-            own_days == 0 || days_late(&zone, course_due, time) <= u64::try_from(days).unwrap_or(0)
+            let allowed_days = (date - zone.to_datetime(deadline).date()).get_days();
+            own_days == 0
+                || days_late(&zone, course_due, time) <= u64::try_from(allowed_days).unwrap_or(0)
         }
         _ => true,
     }
@@ -72,7 +78,7 @@ impl fmt::Display for Lateness {
             format!("{number} {unit}{}", if number == 1 { "" } else { "s" })
         };
         let minutes = delay.as_secs() / 60;
-        match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
+        match (minutes / 60 / 24, minutes / 60 % 24, minutes % 60) {
             (0, 0, 0) => write!(f, "less than a minute late"),
             (0, 0, minutes) => write!(f, "{} late", pluralize(minutes, "minute")),
             (0, hours, _) => write!(f, "{} late", pluralize(hours, "hour")),

@@ -166,7 +166,7 @@ fn find_uncertain_teams(
             (0..groups.len()).filter(|index| groups[*index] == *group).collect();
         let separate_count = members
             .iter()
-            .filter(|index| owners.iter().any(|owners| owners.iter().eq([*index])))
+            .filter(|member| owners.iter().any(|submitters| is_only(submitters, **member)))
             .count();
         if separate_count > MAX_SEPARATE_SUBMISSIONS
             || (separate_count > 0 && members.len() > MAX_TEAM_MEMBERS)
@@ -183,6 +183,11 @@ fn find_uncertain_teams(
         }
     }
     uncertain_teams
+}
+
+/// Returns whether `person` is the only one in a set.
+fn is_only(people: &BTreeSet<usize>, person: usize) -> bool {
+    people.len() == 1 && people.contains(&person)
 }
 
 /// Returns the actual submitters of each submission, excluding their other group members.
@@ -277,24 +282,25 @@ fn unassign_namesakes(
         // Of the submissions that only this person claims, the class list confirms those whose
         // number it contains.
         let mut confirmed = Vec::new();
-        let mut others = Vec::new();
+        let mut unconfirmed = Vec::new();
         for (position, claimants) in owners.iter().enumerate() {
-            if claimants.iter().eq([&person])
+            if is_only(claimants, person)
                 && let Some(number) = platform_number(&submissions[position])
             {
                 if index.by_id(number).is_some() {
                     confirmed.push(position);
                 } else {
-                    others.push(position);
+                    unconfirmed.push(position);
                 }
             }
         }
-        if others.is_empty() || confirmed.len() + others.len() < 2 {
+        if unconfirmed.is_empty() || confirmed.len() + unconfirmed.len() < 2 {
             continue;
         }
 
-        let ids: Vec<&str> = others.iter().map(|index| submissions[*index].id.as_str()).collect();
-        let example = platform_number(&submissions[others[0]]).unwrap_or_default();
+        let ids: Vec<&str> =
+            unconfirmed.iter().map(|index| submissions[*index].id.as_str()).collect();
+        let example = platform_number(&submissions[unconfirmed[0]]).unwrap_or_default();
         notes.push(format!(
             "{} may belong to {} or to another person with the same name, so it does not count \
              yet. To assign it, enter the platform's number, for example `{example}`, in the \
@@ -302,7 +308,7 @@ fn unassign_namesakes(
             ids.join(" and "),
             entry.display_name()
         ));
-        for index in others {
+        for index in unconfirmed {
             owners[index].remove(&person);
         }
     }

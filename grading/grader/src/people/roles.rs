@@ -42,17 +42,25 @@ const STAFF_ROLES: [&str; 33] = [
     "guest",
 ];
 
-/// Returns whether a person with this role is a student; `None` for unknown roles.
-pub(super) fn is_student(role: &str) -> Option<bool> {
+/// What a person's roles make them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Student,
+    Staff,
+    Unknown,
+}
+
+/// Classifies a cell that lists a person's roles. A person without any is a student.
+pub(super) fn classify(cell: &str) -> Role {
     let roles: Vec<String> =
-        role.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
+        cell.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
     let has_any_role =
         |known_roles: &[&str]| roles.iter().any(|role| known_roles.contains(&role.as_str()));
     if roles.is_empty() || has_any_role(&STUDENT_ROLES) {
-        Some(true)
+        Role::Student
     } else if has_any_role(&STAFF_ROLES) {
-        Some(false)
+        Role::Staff
     } else {
-        None
+        Role::Unknown
     }
 }

@@ -13,7 +13,13 @@ const PATH_KEYS: [&str; 2] = ["directory", "local-registry"];
 /// The configuration files that apply in a directory, from the lowest precedence to the highest.
 #[derive(Debug, Default)]
 pub(crate) struct CargoConfig {
-    files: Vec<(PathBuf, DocumentMut)>,
+    files: Vec<ConfigFile>,
+}
+
+#[derive(Debug)]
+struct ConfigFile {
+    path: PathBuf,
+    document: DocumentMut,
 }
 
 /// Where crates come from.
@@ -64,6 +70,7 @@ impl CargoConfig {
         let text = std::fs::read_to_string(path).with_context(context)?;
         let document: DocumentMut = text.parse().with_context(context)?;
 
+        // An include is either a path, or a table with the key `path`.
         let includes = document.get("include").and_then(|item| item.clone().into_value().ok());
         for include in includes.iter().filter_map(Value::as_array).flatten() {
             let name = include.as_inline_table().and_then(|table| table.get("path"));
@@ -71,13 +78,13 @@ impl CargoConfig {
                 self.read(&path.with_file_name(name), seen)?;
             }
         }
-        self.files.push((path.to_owned(), document));
+        self.files.push(ConfigFile { path: path.to_owned(), document });
         Ok(())
     }
 
     /// Returns whether the setting with this dotted key is a string.
     pub(crate) fn is_string(&self, key: &[&str]) -> bool {
-        self.files.iter().any(|(_, document)| {
+        self.files.iter().any(|ConfigFile { document, .. }| {
             key.iter()
                 .try_fold(document.as_item(), |item, name| item.get(name))
                 .is_some_and(Item::is_str)
@@ -87,13 +94,13 @@ impl CargoConfig {
     /// Returns the source replacements, and the addresses of registries without their tokens.
     pub(super) fn crate_sources(&self) -> CrateSources {
         let mut sources = CrateSources::default();
-        for (path, document) in &self.files {
-            for (name, key, value) in settings(document, "registries") {
+        for ConfigFile { path, document } in &self.files {
+            for Setting { name, key, value } in settings(document, "registries") {
                 if key == "index" || key == "protocol" {
                     sources.config["registries"][name][key] = value.into();
                 }
             }
-            for (name, key, value) in settings(document, "source") {
+            for Setting { name, key, value } in settings(document, "source") {
                 let mut value = value.to_owned();
                 if PATH_KEYS.contains(&key) {
                     // A relative path starts at the folder that contains `.cargo`.
@@ -109,13 +116,26 @@ impl CargoConfig {
     }
 }
 
-/// Returns the name, key and value of each string in the tables `[section.NAME]`.
-fn settings<'a>(document: &'a DocumentMut, section: &str) -> Vec<(&'a str, &'a str, &'a str)> {
-    let entries = |item: &'a Item| item.as_table_like().into_iter().flat_map(|table| table.iter());
+/// A line `key = "value"` in a table `[section.name]`.
+struct Setting<'a> {
+    name: &'a str,
+    key: &'a str,
+    value: &'a str,
+}
+
+/// Returns the settings in a section's tables whose values are strings.
+fn settings<'a>(document: &'a DocumentMut, section: &str) -> Vec<Setting<'a>> {
+    let Some(tables) = document.get(section).and_then(Item::as_table_like) else {
+        return Vec::new();
+    };
     let mut settings = Vec::new();
-    for (name, table) in document.get(section).into_iter().flat_map(entries) {
-        settings
-            .extend(entries(table).filter_map(|(key, value)| Some((name, key, value.as_str()?))));
+    for (name, table) in tables.iter() {
+        let Some(table) = table.as_table_like() else { continue };
+        for (key, value) in table.iter() {
+            if let Some(value) = value.as_str() {
+                settings.push(Setting { name, key, value });
+            }
+        }
     }
     settings
 }

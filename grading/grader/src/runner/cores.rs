@@ -78,8 +78,10 @@ impl CoresProcess {
 
     /// Returns why the program has exited, if it has.
     pub fn failure(&mut self) -> Option<&str> {
-        if self.failure.is_none() {
-            let outcome = Outcome::from_status(self.process.try_wait().ok()??);
+        if self.failure.is_none()
+            && let Ok(Some(status)) = self.process.try_wait()
+        {
+            let outcome = Outcome::from_status(status);
             // The student's servers write to the same stream, also during hidden tests. Only the
             // error with which the program itself exits is shown.
             let output = self.error_output.take();

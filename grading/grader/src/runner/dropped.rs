@@ -121,6 +121,7 @@ impl Origin<'_> {
 
         // The starter's version of this file is generated, so the history cannot have it: it lacks
         // lines, and has more comments and attributes. Look for code that no version has instead.
+        // The first character of a line in a patch is its `+`, `-` or space.
         let current = String::from_utf8_lossy(current.map_or(&[], Vec::as_slice));
         let known: BTreeSet<&str> =
             history.lines().filter_map(|line| line.get(1..)).chain(current.lines()).collect();
@@ -129,9 +130,10 @@ impl Origin<'_> {
 
     /// Returns whether a file is the manifest or a source of a crate that contains lab files.
     fn is_compiled_with_lab_files(&self, path: &str) -> bool {
-        let files = self.kit.student_files.files();
-        let mut relative_paths =
-            files.iter().filter_map(|file| path.strip_prefix(file.split_once("/src/")?.0));
-        relative_paths.any(|path| path == "/Cargo.toml" || path.starts_with("/src/"))
+        self.kit.student_files.files().iter().any(|file| {
+            let Some((package, _)) = file.split_once("/src/") else { return false };
+            path.strip_prefix(package)
+                .is_some_and(|rest| rest == "/Cargo.toml" || rest.starts_with("/src/"))
+        })
     }
 }

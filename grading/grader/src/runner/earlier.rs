@@ -83,11 +83,12 @@ impl<'a> Deadlines<'a> {
         earlier: &PartResult,
         newest: &PartResult,
     ) -> bool {
-        // Nothing can improve on full points.
+        // Score the earlier result by itself, as an unnamed part. Nothing can improve on full
+        // points.
         let mut student =
             Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
         student.apply_rubric(self.rubric);
-        let Points { points, max, .. } = student.points("");
+        let Points { points, max, .. } = student.total();
         if points >= max {
             return false;
         }
@@ -136,6 +137,12 @@ fn statuses(result: &PartResult) -> Vec<Status> {
     result.results.iter().map(|test| test.status).collect()
 }
 
+/// A version, and the parts in which it may count.
+struct Candidate {
+    version: SubmissionTime,
+    parts: Vec<String>,
+}
+
 /// Grades the versions that may count instead of the newest one, and returns them, oldest first.
 /// `lines` are the submission's lines of development. `grade` returns a version's results in these
 /// parts, or `None` if it has no files.
@@ -158,18 +165,18 @@ pub fn grade_versions<E>(
     }
 
     // Collect the candidates of all parts, so that each version is graded only once.
-    let mut versions: BTreeMap<_, (SubmissionTime, Vec<String>)> = BTreeMap::new();
+    let mut versions: BTreeMap<_, Candidate> = BTreeMap::new();
     for (&part, deadlines) in &deadlines {
         for version in deadlines.candidates(lines, newest.submitted.time) {
             let key = (version.time, version.commit.clone());
-            let (_, parts) = versions.entry(key).or_insert((version, Vec::new()));
-            parts.push(part.clone());
+            let candidate = versions.entry(key).or_insert(Candidate { version, parts: Vec::new() });
+            candidate.parts.push(part.clone());
         }
     }
 
     // Grade them from the oldest, each only in the parts where it could beat all those before it.
     let mut attempts: Vec<Attempt> = Vec::new();
-    for (version, mut parts) in versions.into_values() {
+    for Candidate { version, mut parts } in versions.into_values() {
         parts.retain(|part| {
             attempts.iter().all(|attempt| {
                 let Some(earlier) = attempt.results.parts.get(part) else { return true };
@@ -177,9 +184,10 @@ pub fn grade_versions<E>(
                 deadlines[part].may_improve(version.time, earlier_time, earlier, &results[part])
             })
         });
-        if !parts.is_empty()
-            && let Some(results) = grade(&version, &parts)?
-        {
+        if parts.is_empty() {
+            continue;
+        }
+        if let Some(results) = grade(&version, &parts)? {
             attempts.push(Attempt { submitted: version, results });
         }
     }

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 /// The point value of each test, for each previously graded part.
 #[derive(Debug, Default)]
-pub struct OriginalTests<'a>(BTreeMap<&'a str, BTreeMap<&'a str, f64>>);
+pub struct OriginalTests<'a> {
+    by_part: BTreeMap<&'a str, BTreeMap<&'a str, f64>>,
+}
 
 impl<'a> OriginalTests<'a> {
     /// Collects the tests from these results.
@@ -17,7 +19,7 @@ impl<'a> OriginalTests<'a> {
         for (part, result) in graded.iter().flat_map(|student| &student.parts) {
             let tests: BTreeMap<&str, f64> =
                 result.results.iter().map(|result| (result.test.as_str(), result.worth)).collect();
-            let original = original_tests.0.entry(part).or_insert_with(|| tests.clone());
+            let original = original_tests.by_part.entry(part).or_insert_with(|| tests.clone());
             // Earlier kits could grade students in the same class with different sets of tests.
             // Tests are only ever added or renamed, so the shortest list is the original one.
             if tests.len() < original.len() {
@@ -32,17 +34,19 @@ impl<'a> OriginalTests<'a> {
     pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {
-            // Unlike the tests of a newer kit, these are the instructor's own decision.
+            // Keep secret tests. Unlike a newer kit's tests, they are the instructor's own
+            // decision.
             if is_secret(test) {
                 return true;
             }
-            let Some(original) = self.0.get(test.part.as_str()) else { return true };
-            match original.get(test.name.as_str()) {
-                // The course's default point values are whole numbers.
-                Some(points) => test.points = *points as u32,
-                None => added_tests.push(test.name.clone()),
-            }
-            original.contains_key(test.name.as_str())
+            let Some(original) = self.by_part.get(test.part.as_str()) else { return true };
+            let Some(&points) = original.get(test.name.as_str()) else {
+                added_tests.push(test.name.clone());
+                return false;
+            };
+            // The course's default point values are whole numbers.
+            test.points = points as u32;
+            true
         });
         added_tests
     }

@@ -12,7 +12,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The system's own comes first, because the sandbox's user cannot read one in a home directory.
+/// The interpreters to try. The system's own come first, because the sandbox's user cannot read one
+/// in a home directory.
 const INTERPRETERS: [&str; 3] = ["/usr/bin/python3", "/usr/local/bin/python3", "python3"];
 /// Prints the interpreter's path and that of its library, if it is recent enough.
 const PROBE: &str = "import os, sys; assert sys.version_info >= (3, 10); \
@@ -26,14 +27,15 @@ pub(crate) fn command(
     limits: Limits,
     scratch: &Path,
 ) -> anyhow::Result<String> {
-    let (interpreter, library) = find_interpreter()?;
+    let Installation { interpreter, library } = find_python()?;
     let folder = root.join(PYTHON_DIR);
     let job = Job {
         program: &interpreter,
         directory: &folder,
         readable: &[folder.clone(), library],
         writable: &[],
-        // Its answers count as output. The judge limits each of them.
+        // Lift the output limit, because the core's replies count as output. The judge limits each
+        // reply instead.
         limits: Limits { output: u64::MAX / 2, ..limits },
         purpose: Purpose::Run,
     };
@@ -47,14 +49,21 @@ pub(crate) fn command(
     Ok(words.join(" "))
 }
 
-fn find_interpreter() -> anyhow::Result<(PathBuf, PathBuf)> {
+/// The paths of a Python installation.
+struct Installation {
+    interpreter: PathBuf,
+    /// The folder with the standard library.
+    library: PathBuf,
+}
+
+fn find_python() -> anyhow::Result<Installation> {
     for name in INTERPRETERS {
         let Ok(output) = Command::new(name).args(["-I", "-S", "-c", PROBE]).output() else {
             continue;
         };
         let text = String::from_utf8(output.stdout).context("Python's path is not UTF-8")?;
         if let Some((interpreter, library)) = text.trim_end().split_once('\n') {
-            return Ok((interpreter.into(), library.into()));
+            return Ok(Installation { interpreter: interpreter.into(), library: library.into() });
         }
     }
     bail!("Python 3.10 or later is not installed (Debian, Ubuntu: apt-get install python3)")
@@ -63,10 +72,10 @@ fn find_interpreter() -> anyhow::Result<(PathBuf, PathBuf)> {
 /// Returns the judge for the core that `command` starts.
 pub(crate) fn judge(judge: &Binary, command: &str, seeds: Seeds) -> Binary {
     // A correct core passes with any sample. With secret seeds, a regrade repeats the same one.
-    let secret = if seeds.secret { seeds.first } else { RandomState::new().hash_one(()) };
-    // Without the grader's environment, which the core would inherit.
+    let sample_seed = if seeds.secret { seeds.first } else { RandomState::new().hash_one(()) };
+    // Start the judge without the grader's environment, which the core would inherit.
     let judge = judge.with_launcher(Vec::new());
-    judge.with_variable(COMMAND_VAR, command).with_variable(SAMPLE_VAR, &secret.to_string())
+    judge.with_variable(COMMAND_VAR, command).with_variable(SAMPLE_VAR, &sample_seed.to_string())
 }
 
 /// Returns whether a core has all of a part's functions from `solution`, ignoring comments and

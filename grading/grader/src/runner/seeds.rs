@@ -74,6 +74,7 @@ impl SeedsByPart {
         let mut by_part = BTreeMap::new();
         for (part, new) in seeds {
             let existing: &mut Seeds = by_part.entry(part).or_insert(new);
+            // Prefer secret seeds, and then more seeds. The first seed only breaks ties.
             if (new.secret, new.count, new.first)
                 > (existing.secret, existing.count, existing.first)
             {
@@ -89,12 +90,20 @@ impl SeedsByPart {
     }
 }
 
-/// Copies the seeds in `shared_path` to this grades folder. Published seeds stay published. Returns
-/// whether the folder already contained different seeds.
+/// The outcome of [`import`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImportOutcome {
+    /// The folder now has the shared seeds.
+    Imported,
+    /// The folder already has different seeds, so nothing was written.
+    Conflict,
+}
+
+/// Copies the seeds in `shared_path` to this grades folder. Published seeds stay published.
 ///
 /// # Errors
 /// Returns an error if one of the files cannot be read or written.
-pub fn import(store: &Store, shared_path: &Path) -> Result<bool, CliError> {
+pub fn import(store: &Store, shared_path: &Path) -> Result<ImportOutcome, CliError> {
     let read_error = |reason: String| {
         CliError::usage(format!("cannot read {}: {reason}", shared_path.display()))
     };
@@ -102,12 +111,16 @@ pub fn import(store: &Store, shared_path: &Path) -> Result<bool, CliError> {
     let mut seeds: Secrets =
         serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
     for (part, local) in read(store)? {
-        let other = seeds.insert(part, local);
-        if other.is_some_and(|other| (other.first, other.count) != (local.first, local.count)) {
-            return Ok(true);
+        if let Some(shared) = seeds.get(&part)
+            && (shared.first != local.first || shared.count != local.count)
+        {
+            return Ok(ImportOutcome::Conflict);
         }
+        // Prefer the local entry, which says whether these seeds are published.
+        seeds.insert(part, local);
     }
-    store.write_json(&store.path.join(FILE), &seeds).map(|()| false)
+    store.write_json(&store.path.join(FILE), &seeds)?;
+    Ok(ImportOutcome::Imported)
 }
 
 fn read(store: &Store) -> Result<Secrets, CliError> {

@@ -76,20 +76,39 @@ pub enum Work {
     /// A new submission. A part's results are reused if its conditions and the files that it
     /// depends on are unchanged.
     New(Submission),
-    /// The newest version of a stored submission, and the parts to regrade. No results are reused.
-    Stored(SubmittedFiles, Vec<String>),
-    /// An earlier attempt, and the parts to regrade. Its results do not replace the newest ones.
-    Earlier(SubmittedFiles, Vec<String>),
-    /// A version that still counts because the [ledger](crate::grades::keep) records it, the parts
-    /// to regrade, and results that are reused if they still hold. Only the ledger is updated.
-    Kept(SubmittedFiles, Vec<String>, Vec<Student>),
+    /// The newest version of a stored submission. No results are reused.
+    Stored {
+        /// The version's files.
+        files: SubmittedFiles,
+        /// The parts to regrade.
+        parts: Vec<String>,
+    },
+    /// An earlier attempt. Its results do not replace the newest ones.
+    Earlier {
+        /// The attempt's files.
+        files: SubmittedFiles,
+        /// The parts to regrade.
+        parts: Vec<String>,
+    },
+    /// A version that still counts because the [ledger](crate::grades::keep) records it. Only the
+    /// ledger is updated.
+    Kept {
+        /// The version's files.
+        files: SubmittedFiles,
+        /// The parts to regrade.
+        parts: Vec<String>,
+        /// Results that are reused if they still hold.
+        cached: Vec<Student>,
+    },
 }
 
 impl Work {
     fn id(&self) -> &str {
         match self {
             Work::New(submission) => &submission.id,
-            Work::Stored(files, _) | Work::Earlier(files, _) | Work::Kept(files, ..) => &files.id,
+            Work::Stored { files, .. } | Work::Earlier { files, .. } | Work::Kept { files, .. } => {
+                &files.id
+            }
         }
     }
 }
@@ -350,16 +369,16 @@ impl Session<'_> {
     fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
         match work {
             Work::New(submission) => self.grade_new(workshop, submission),
-            Work::Stored(files, parts) => {
+            Work::Stored { files, parts } => {
                 self.save_newest(&self.grade_parts(workshop, files.clone(), parts, &[])?)
             }
-            Work::Earlier(files, parts) => {
+            Work::Earlier { files, parts } => {
                 let results = self.grade_parts(workshop, files.clone(), parts, &[])?;
                 let _save_guard =
                     self.save_lock.lock().expect("no thread panics while it holds the lock");
                 self.update_attempts(&results)
             }
-            Work::Kept(files, parts, cached) => {
+            Work::Kept { files, parts, cached } => {
                 let results = self.grade_parts(workshop, files.clone(), parts, cached)?;
                 let _save_guard = self.save_lock.lock();
                 Ledger::replace_results(self.store, &results)
@@ -574,10 +593,10 @@ impl Session<'_> {
         let (history, mut lines) =
             match History::for_grading(submission, &self.grader.kit.student_files) {
                 Ok(Some((history, lines))) => (Some(history), lines),
-                Ok(None) => Default::default(),
+                Ok(None) => (None, Default::default()),
                 // A lasting failure has been flagged for staff, and must not stop the whole class.
                 Err(_) if submission.flags.iter().any(Flag::is_about_missing_history) => {
-                    Default::default()
+                    (None, Default::default())
                 }
                 Err(error) => {
                     return Err(CliError::failed(format!(

@@ -201,9 +201,13 @@ impl Grader {
         on_progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         if !is_approved && let Some(reason) = &submission.review_reason {
-            let held_result =
-                |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
-            return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
+            let mut held = Vec::new();
+            for test in tests {
+                let result = TestResult::not_passed(test, Status::NotGraded, reason);
+                on_progress(&result);
+                held.push(result);
+            }
+            return Ok(held);
         }
 
         // The Rust code of a submission in Python is built in the guided style.

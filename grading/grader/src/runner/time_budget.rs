@@ -77,7 +77,8 @@ impl<'a> TimeBudget<'a> {
 
     /// Explains why tests were stopped or not started.
     pub fn stop_reason(&self) -> String {
-        let time = match (self.spent.as_secs() + 30) / 60 {
+        let rounded_minutes = (self.spent.as_secs() + 30) / 60;
+        let time = match rounded_minutes {
             0 | 1 => "a minute".to_owned(),
             minutes => format!("{minutes} minutes"),
         };

@@ -23,7 +23,8 @@ const DOWNLOAD_DIRS: [&str; 2] = ["registry", "git"];
 /// The configuration files that Cargo finds even if it starts in `/`.
 const ROOT_CONFIGS: [&str; 2] = ["/.cargo/config", "/.cargo/config.toml"];
 
-/// The last three override those files and the starter's.
+/// Environment variables for every build. The last three override settings in [`ROOT_CONFIGS`] and
+/// in the starter's configuration.
 const SETTINGS: [(&str, &str); 5] = [
     ("CARGO_NET_OFFLINE", "true"),
     ("CARGO_TERM_COLOR", "never"),
@@ -51,7 +52,8 @@ impl Toolchain {
     /// # Errors
     /// Returns an error if there is none, or if Cargo's configuration cannot be read.
     pub fn find(root: &Path) -> Result<Toolchain, CliError> {
-        let sysroot = ask(Command::new("rustc").args(["--print", "sysroot"]).current_dir(root))?;
+        let sysroot =
+            rustc_output(Command::new("rustc").args(["--print", "sysroot"]).current_dir(root))?;
         let sysroot = PathBuf::from(sysroot.trim());
         if !sysroot.join("bin/cargo").is_file() {
             return Err(CliError::failed(format!(
@@ -59,8 +61,9 @@ impl Toolchain {
                 sysroot.display()
             )));
         }
-        let description = ask(Command::new(sysroot.join("bin/rustc")).arg("-vV"))?;
+        let description = rustc_output(Command::new(sysroot.join("bin/rustc")).arg("-vV"))?;
 
+        // Create a home directory for these sources of crates. Its name is a hash of its contents.
         let sources = CargoConfig::load(root)?.crate_sources();
         let user_home = cargo_config::home();
         let downloads = DOWNLOAD_DIRS.map(|name| {
@@ -146,7 +149,7 @@ fn is_inherited(name: &str) -> bool {
 }
 
 /// Runs the compiler and returns its standard output.
-fn ask(rustc: &mut Command) -> Result<String, CliError> {
+fn rustc_output(rustc: &mut Command) -> Result<String, CliError> {
     raftlab_cargo::output(rustc).map_err(CliError::failed)
 }
 

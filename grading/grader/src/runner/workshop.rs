@@ -93,8 +93,9 @@ pub struct CourseLimits {
 }
 
 impl CourseLimits {
-    /// Returns whether a part is judged by a program without student code. For the service's labs,
-    /// that takes several times as long. A project's tests must be written for it.
+    /// Returns whether a part is judged by a program without student code. That takes several times
+    /// as long for the service's labs, so there it needs secret seeds or `apart`. A project's part
+    /// says itself whether its tests are written for it.
     pub fn is_apart(&self, kit: &Kit, part: &str, seeds: Seeds) -> bool {
         let files = &kit.student_files;
         match files.part(part) {
@@ -300,14 +301,17 @@ impl Workshop {
                 CompileOutcome::Errors(errors) => errors,
             };
 
+            // Find the submitted files that cause the errors. If there are none, the kit is at
+            // fault.
             let culprits = compile::culprits(&kit.student_files, &files, &errors, |path| {
                 kit.starter.get(path).cloned()
             });
             if culprits.is_empty() {
-                let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
+                let first_error =
+                    errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
                 let is_secret = errors.iter().any(|(path, _)| path.contains("/tests/labs/secret"));
                 let what = if is_secret { "a secret test" } else { "the starter" };
-                return Err(CliError::failed(format!("{what} does not compile:\n{first}")));
+                return Err(CliError::failed(format!("{what} does not compile:\n{first_error}")));
             }
 
             // Build again with the starter's version of these files, so that the tests that do not
@@ -406,7 +410,11 @@ impl Workshop {
 
             let output = command.output().context("cannot start the sandbox for the compiler")?;
             let messages = String::from_utf8_lossy(&output.stdout);
-            if retries == lints::MAX_RETRIES || !lints::relax(&messages, &mut tree) {
+            if retries == lints::MAX_RETRIES {
+                return Ok(output);
+            }
+            let has_relaxed_lints = lints::relax(&messages, &mut tree);
+            if !has_relaxed_lints {
                 return Ok(output);
             }
             retries += 1;

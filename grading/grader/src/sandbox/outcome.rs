@@ -8,6 +8,8 @@ use std::process::ExitStatus;
 const FIRST_WATCHER_CODE: i32 = 240;
 /// As in a shell, a program killed by a signal is reported as this value plus the signal's number.
 const SIGNAL_BASE: i32 = 128;
+/// The highest signal number on Linux.
+const MAX_SIGNAL: i32 = 64;
 
 /// The limit that a program exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +42,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// The outcomes that the watcher's own exit codes stand for, from [`FIRST_WATCHER_CODE`] up.
     const WATCHER_OUTCOMES: [Outcome; 7] = [
         Outcome::Exceeded(LimitKind::Time),
         Outcome::Exceeded(LimitKind::Memory),
@@ -54,11 +57,11 @@ impl Outcome {
     pub fn from_status(status: ExitStatus) -> Outcome {
         match status.code() {
             None => Outcome::Abandoned,
-            Some(code) if code >= FIRST_WATCHER_CODE => usize::try_from(code - FIRST_WATCHER_CODE)
-                .ok()
-                .and_then(|number| Outcome::WATCHER_OUTCOMES.get(number).copied())
-                .unwrap_or(Outcome::Abandoned),
-            Some(code) if (SIGNAL_BASE + 1..=SIGNAL_BASE + 64).contains(&code) => {
+            Some(code) if code >= FIRST_WATCHER_CODE => {
+                let index = (code - FIRST_WATCHER_CODE) as usize;
+                Outcome::WATCHER_OUTCOMES.get(index).copied().unwrap_or(Outcome::Abandoned)
+            }
+            Some(code) if (SIGNAL_BASE + 1..=SIGNAL_BASE + MAX_SIGNAL).contains(&code) => {
                 Outcome::Signal(code - SIGNAL_BASE)
             }
             Some(code) => Outcome::Code(code),
@@ -68,15 +71,13 @@ impl Outcome {
     /// Returns the watcher's exit code for this outcome.
     #[cfg(target_os = "linux")]
     pub(super) fn to_code(self) -> i32 {
-        let watcher_index = Outcome::WATCHER_OUTCOMES
-            .iter()
-            .position(|outcome| *outcome == self)
-            .and_then(|number| i32::try_from(number).ok());
-        match (self, watcher_index) {
-            (_, Some(number)) => FIRST_WATCHER_CODE + number,
-            (Outcome::Signal(signal), _) => SIGNAL_BASE + signal,
-            (Outcome::Code(code), _) => code.clamp(0, FIRST_WATCHER_CODE - 1),
-            (_, None) => FIRST_WATCHER_CODE - 1,
+        match self {
+            Outcome::Code(code) => code.clamp(0, FIRST_WATCHER_CODE - 1),
+            Outcome::Signal(signal) => SIGNAL_BASE + signal,
+            Outcome::Exceeded(_) | Outcome::NotStarted | Outcome::Abandoned => {
+                let index = Outcome::WATCHER_OUTCOMES.iter().position(|outcome| *outcome == self);
+                FIRST_WATCHER_CODE + index.expect("all of the watcher's outcomes are listed") as i32
+            }
         }
     }
 }

@@ -145,6 +145,8 @@ fn check_source(
         let message = "the full selftest runs it without the source check".to_owned();
         return Ok(Outcome { is_ok: true, message });
     }
+
+    // The check must reject exactly the submissions that are meant to be held for review.
     let Some(message) = violations.first().map(ToString::to_string) else {
         if let Some(message) = class.misattributed {
             return Ok(Outcome { is_ok: false, message });
@@ -167,11 +169,9 @@ impl Class {
     fn new(hostile: &HostileSubmission, files: &Files) -> anyhow::Result<Class> {
         let write_error = |error: std::io::Error| anyhow!("cannot write a submission: {error}");
         let class = tempfile::tempdir().map_err(write_error)?;
-        let folder = class.path().join(if hostile.file_name.is_empty() {
-            &hostile.name
-        } else {
-            &hostile.file_name
-        });
+        let folder_name =
+            if hostile.file_name.is_empty() { &hostile.name } else { &hostile.file_name };
+        let folder = class.path().join(folder_name);
         std::fs::create_dir(&folder).map_err(write_error)?;
         labs::files::write(files, &folder)?;
 
@@ -213,6 +213,8 @@ fn grade(
     if let Some(message) = class.misattributed {
         return Ok(Outcome { is_ok: false, message });
     }
+
+    // The test must not pass, and the attack must not reach its target.
     let submission = SubmittedFiles::extract(&class.submission, &grader.kit);
     let results = grader.grade(workshop, &[&test], &submission, |_| ())?;
     let result = results
@@ -221,6 +223,7 @@ fn grade(
     if result.status == Status::Passed {
         return Ok(Outcome { is_ok: false, message: format!("it passed {}", test.name) });
     }
+
     let message = result.reason.clone().unwrap_or_default();
     let has_expected_reason = !message.is_empty() && message.contains(&hostile.expected_reason);
     if targets.was_contacted() {
@@ -303,16 +306,17 @@ fn grade_unchecked(
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
 fn grade_reference(grader: &Grader, workshop: &mut Workshop) -> Result<Outcome, CliError> {
-    let files = ["raft/src/core/election.rs", "kvserver/src/alone.rs"];
-    let names = files.iter().map(|file| first_test_for(grader, file).map(|test| test.name));
-    let names = names.collect::<Result<Vec<_>, _>>()?;
+    let raft_test = first_test_for(grader, "raft/src/core/election.rs")?.name;
+    let service_test = first_test_for(grader, "kvserver/src/alone.rs")?.name;
+    let names = [raft_test.clone(), service_test];
+
     let mut results = Vec::new();
     for judging in [Judging::InProcess, Judging::Apart] {
         results.extend(grade_files(grader, workshop, &grader.kit.reference, &names, judging)?);
     }
     let python =
         Files::from([(PYTHON_CORE.to_owned(), grader.kit.python_solution()?.into_bytes())]);
-    results.extend(grade_files(grader, workshop, &python, &names[..1], Judging::Apart)?);
+    results.extend(grade_files(grader, workshop, &python, &[raft_test], Judging::Apart)?);
 
     let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {

@@ -83,21 +83,29 @@ fn read_people(arguments: &CloneArguments) -> anyhow::Result<Vec<Person>> {
 fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) -> Vec<Repository> {
     let mut repositories: Vec<Repository> = Vec::new();
     for person in people {
-        let mut team: Vec<&Person> = people.iter().filter(|other| is_team(person, other)).collect();
-        let is_alone = team.len() == 1;
-        team.retain(|member| !member.repository.is_empty());
-        if team.is_empty() {
+        let team: Vec<&Person> =
+            people.iter().filter(|other| is_same_team(person, other)).collect();
+        let mut members_with_url = team.clone();
+        members_with_url.retain(|member| !member.repository.is_empty());
+        if members_with_url.is_empty() {
             failures.insert(person.id.clone(), "the class list has no URL".to_owned());
         }
         if person.repository.is_empty() {
             continue;
         }
 
-        let is_shared = team.iter().all(|member| member.repository == person.repository);
-        let name =
-            if is_shared && !is_alone { team_folder(team[0]) } else { file_name(&person.id) };
+        // Name the folder after the team if it has a single URL, and otherwise after the student.
+        let has_one_url =
+            members_with_url.iter().all(|member| member.repository == person.repository);
+        let name = if has_one_url && team.len() > 1 {
+            team_folder(members_with_url[0])
+        } else {
+            file_name(&person.id)
+        };
         let folder = arguments.class.join(&name);
         let url = absolute_url(&person.repository);
+
+        // Skip a folder that is already planned: for a teammate, or for a clashing ID.
         match repositories.iter().find(|other| other.folder == folder) {
             Some(other) if other.url == url => continue,
             Some(_) => {
@@ -117,7 +125,7 @@ fn plan(people: &[Person], arguments: &CloneArguments, failures: &mut Failures) 
     repositories
 }
 
-fn is_team(person: &Person, other: &Person) -> bool {
+fn is_same_team(person: &Person, other: &Person) -> bool {
     person.id == other.id || (!person.group.is_empty() && person.group == other.group)
 }
 
@@ -163,6 +171,8 @@ fn sync_all(repositories: &[Repository], jobs: usize, failures: &mut Failures) -
     let queue = &Mutex::new(repositories.iter());
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
+        // Each worker takes repositories from the queue. The vector consumes the original sender,
+        // so the channel closes when the last worker ends.
         for sender in vec![sender; jobs.min(repositories.len())] {
             scope.spawn(move || {
                 while let Some(repository) = queue.lock().ok().and_then(|mut queue| queue.next()) {
@@ -171,15 +181,17 @@ fn sync_all(repositories: &[Repository], jobs: usize, failures: &mut Failures) -
             });
         }
 
-        let mut done = 0;
+        let mut synced_count = 0;
         for (index, (name, result)) in receiver.iter().enumerate() {
             let outcome = result.as_deref().unwrap_or("failed");
             progress!("[{}/{}] {name}: {outcome}", index + 1, repositories.len());
             match result {
-                Ok(_) => done += 1,
-                Err(error) => drop(failures.insert(name, format!("{error:#}"))),
+                Ok(_) => synced_count += 1,
+                Err(error) => {
+                    failures.insert(name, format!("{error:#}"));
+                }
             }
         }
-        done
+        synced_count
     })
 }

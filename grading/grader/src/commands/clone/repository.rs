@@ -74,15 +74,19 @@ impl Repository {
         let Some(settings) = settings(&self.folder, self.timeout)? else {
             bail!("{} is not a clone. {advice}", self.folder.display());
         };
-        if let Some((key, _)) = settings.iter().find(|(key, _)| !is_safe(key)) {
+        if let Some(Setting { key, .. }) = settings.iter().find(|setting| !is_safe(&setting.key)) {
             bail!("the clone has the setting `{key}`, which `git clone` does not write. {advice}");
         }
         ensure!(has_origin(&settings, &self.url), "the clone has another URL. {advice}");
 
         // Git would write through a link, to a file outside the clone.
         ensure!(!has_link(&self.folder.join(".git"))?, "its `.git` folder has a link. {advice}");
-        let is_ours = std::env::current_dir()?.starts_with(self.folder.canonicalize()?);
-        ensure!(!is_ours, "the clone contains the current directory. Run this outside it");
+        let contains_current_dir =
+            std::env::current_dir()?.starts_with(self.folder.canonicalize()?);
+        ensure!(
+            !contains_current_dir,
+            "the clone contains the current directory. Run this outside it"
+        );
         Ok(())
     }
 }
@@ -98,11 +102,14 @@ fn has_link(folder: &Path) -> std::io::Result<bool> {
     Ok(false)
 }
 
+/// An entry of `.git/config`.
+pub(super) struct Setting {
+    key: String,
+    value: String,
+}
+
 /// Reads a clone's settings as data. Returns `None` if the folder has no repository of its own.
-pub(super) fn settings(
-    folder: &Path,
-    timeout: Duration,
-) -> anyhow::Result<Option<Vec<(String, String)>>> {
+pub(super) fn settings(folder: &Path, timeout: Duration) -> anyhow::Result<Option<Vec<Setting>>> {
     let is_folder = |path: &Path| path.symlink_metadata().is_ok_and(|entry| entry.is_dir());
     let git_dir = folder.join(".git");
     let is_own = is_folder(folder) && is_folder(&git_dir) && !git_dir.join("commondir").exists();
@@ -115,15 +122,15 @@ pub(super) fn settings(
     let mut settings = Vec::new();
     for setting in listing.split_terminator('\0') {
         let (key, value) = setting.split_once('\n').unwrap_or((setting, ""));
-        settings.push((key.to_owned(), value.to_owned()));
+        settings.push(Setting { key: key.to_owned(), value: value.to_owned() });
     }
     Ok(Some(settings))
 }
 
 /// Returns whether these are the settings of a clone of this URL.
-pub(super) fn has_origin(settings: &[(String, String)], url: &str) -> bool {
-    let origin = settings.iter().find(|(key, _)| key == "remote.origin.url");
-    origin.is_some_and(|(_, origin)| without_suffix(origin) == without_suffix(url))
+pub(super) fn has_origin(settings: &[Setting], url: &str) -> bool {
+    let origin = settings.iter().find(|setting| setting.key == "remote.origin.url");
+    origin.is_some_and(|origin| without_suffix(&origin.value) == without_suffix(url))
 }
 
 fn without_suffix(url: &str) -> &str {
@@ -163,13 +170,14 @@ fn check_unedited(git: &Git) -> anyhow::Result<()> {
 fn update(git: &Git) -> anyhow::Result<&'static str> {
     let before = git.run(&["rev-parse", "--revs-only", "HEAD"])?;
 
-    // This comes first, so that an interrupted update loses nothing.
+    // Back up the tip of every remote branch before the fetch, so that an interrupted update loses
+    // nothing. Prune the unneeded backups afterwards, even if the fetch fails.
     for commit in git.run(&["for-each-ref", "--format=%(objectname)", ORIGIN])?.lines() {
         git.run(&["update-ref", &format!("{REPLACED}{commit:.8}"), commit])?;
     }
     let refspec = format!("+refs/heads/*:{ORIGIN}*");
     let fetched = git.run(&["fetch", "--quiet", "--prune", "origin", &refspec]);
-    release_pins(git)?;
+    prune_replaced_branches(git)?;
     fetched?;
 
     check_out_default_branch(git)?;
@@ -183,7 +191,7 @@ fn update(git: &Git) -> anyhow::Result<&'static str> {
 }
 
 /// Deletes the [`REPLACED`] branches whose commits the server still has.
-fn release_pins(git: &Git) -> anyhow::Result<()> {
+fn prune_replaced_branches(git: &Git) -> anyhow::Result<()> {
     for name in git.run(&["for-each-ref", "--format=%(refname)", REPLACED])?.lines() {
         if git.run(&["rev-list", "-1", name, "--not", "--remotes=origin"])?.is_empty() {
             git.run(&["update-ref", "-d", name])?;
@@ -204,7 +212,8 @@ fn check_out_default_branch(git: &Git) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns `head` if the server has that branch. It is often an empty `master` although the student
+/// Returns the first branch that the server has of `head`, `main` and `master`, or else the one
+/// with the newest commit. The server's `head` often names an empty `master` although the student
 /// pushes `main`, or the other way round.
 fn default_branch(git: &Git, head: &str) -> anyhow::Result<String> {
     let names =

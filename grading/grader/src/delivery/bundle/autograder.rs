@@ -149,6 +149,8 @@ impl LiveResults {
         for entry in self.results().filter(|entry| entry.test == result.test) {
             *entry = TestResult { worth: entry.worth, ..result.clone() };
         }
+
+        // Build the row again, so that ceilings and penalties reflect the new result.
         let Row { member, student, .. } = self.gradebook.rows.remove(0);
         self.gradebook.rows.push(Row::new(member, student, Vec::new(), &self.gradebook.rubric));
         self.write();
@@ -303,8 +305,9 @@ fn initial_results(
         };
         let files = hash(&submission.files);
         let notes = submission.notes.clone();
-        let part = PartResult { conditions, files, notes, results: Vec::new(), ceiling: None };
-        let part = student.parts.entry(test.part.clone()).or_insert(part);
+        let empty_part =
+            PartResult { conditions, files, notes, results: Vec::new(), ceiling: None };
+        let part = student.parts.entry(test.part.clone()).or_insert(empty_part);
         part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMEOUT_REASON));
     }
     student

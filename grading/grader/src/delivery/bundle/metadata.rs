@@ -19,27 +19,24 @@ pub fn member<'a>(
     parts: impl Iterator<Item = &'a String>,
 ) -> Member {
     let metadata: Value = serde_json::from_slice(metadata).unwrap_or_default();
-    let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
-    let submitted = time(&metadata["created_at"]).map(|time| SubmissionTime {
+    let submitted = parse_time(&metadata["created_at"]).map(|time| SubmissionTime {
         time,
         source: TimeSource::Platform,
         commit: None,
     });
-    // Each user has a copy of the assignment, with a due date that includes their extension.
-    let course_due = time(&metadata["assignment"]["due_date"]);
-    let personal_due = metadata["users"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|user| time(&user["assignment"]["due_date"]));
-    let extension_until = |due| Extension { scope: String::new(), length: Length::Until(due) };
-    let person = Person {
-        extensions: personal_due
-            .filter(|due| Some(*due) > course_due)
-            .map(extension_until)
-            .collect(),
-        ..Person::default()
-    };
+
+    // Each user has a copy of the assignment, with a due date that includes their extension. Turn
+    // each later due date into an extension for all parts, which is one with an empty scope.
+    let course_due = parse_time(&metadata["assignment"]["due_date"]);
+    let mut person = Person::default();
+    for user in metadata["users"].as_array().into_iter().flatten() {
+        if let Some(due) = parse_time(&user["assignment"]["due_date"])
+            && course_due.is_none_or(|course_due| due > course_due)
+        {
+            person.extensions.push(Extension { scope: String::new(), length: Length::Until(due) });
+        }
+    }
+
     let mut member =
         Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
     for part in parts {
@@ -48,4 +45,8 @@ pub fn member<'a>(
         }
     }
     member
+}
+
+fn parse_time(value: &Value) -> Option<Timestamp> {
+    value.as_str()?.parse().ok()
 }

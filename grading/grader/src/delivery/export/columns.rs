@@ -10,8 +10,11 @@ use labs::suggest;
 /// The pseudo-part name that refers to the overall total.
 pub(super) const TOTAL: &str = "total";
 
-/// A column index, and the lab or part whose points go in that column.
-pub(super) type ColumnAssignment = (usize, String);
+/// A column, and the lab or part whose points go in it.
+pub(super) struct ColumnAssignment {
+    pub(super) column: usize,
+    pub(super) part: String,
+}
 
 /// What Moodle writes before an assignment's name.
 const PREFIXES: [&str; 2] = ["assignment:", "aufgabe:"];
@@ -88,10 +91,10 @@ pub(super) fn choose(
         }
 
         let column = find_requested(columns, part, title.trim())?;
-        if assignments.iter().any(|(index, _)| *index == column.index) {
+        if assignments.iter().any(|assignment| assignment.column == column.index) {
             bail!("`{}` is selected twice. Remove one --column", column.title);
         }
-        assignments.push((column.index, part.to_owned()));
+        assignments.push(ColumnAssignment { column: column.index, part: part.to_owned() });
     }
     Ok(assignments)
 }
@@ -118,7 +121,9 @@ fn match_titles(
             [column] if column.is_filled && !column.is_named(part) => {
                 refusals.push(column.refusal(part));
             }
-            [column] => assignments.push((column.index, part.clone())),
+            [column] => {
+                assignments.push(ColumnAssignment { column: column.index, part: part.clone() })
+            }
             [first, second, ..] => bail!(
                 "both `{0}` and `{1}` match {part}. Select one with --column '{part}={1}'",
                 first.title,
@@ -179,18 +184,21 @@ fn list(columns: &[Column]) -> String {
 /// matches `lab2`.
 fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
-    let word_starts =
+    let mut word_starts =
         title.char_indices().filter(|(start, _)| !title[..*start].ends_with(char::is_alphanumeric));
-    word_starts.into_iter().any(|(start, _)| {
-        let mut chars = title[start..].chars().peekable();
-        for expected in name.chars() {
-            while chars.next_if(|ch| is_blank(*ch)).is_some() {}
-            if chars.next() != Some(expected) {
-                return false;
-            }
-        }
-        ends_name(&String::from_iter(chars), name)
-    })
+    word_starts.any(|(start, _)| starts_with_name(&title[start..], name))
+}
+
+/// Returns whether `text` starts with the complete `name`, ignoring blanks between its characters.
+fn starts_with_name(text: &str, name: &str) -> bool {
+    let mut rest = text;
+    for expected in name.chars() {
+        let Some(after) = rest.trim_start_matches(is_blank).strip_prefix(expected) else {
+            return false;
+        };
+        rest = after;
+    }
+    ends_name(rest, name)
 }
 
 /// Returns whether `name` is complete when `rest` follows it in a title. `Lab 2 basics` names

@@ -14,7 +14,7 @@
 //! - Canvas writes `EX` for excused students and `N/A` for students who were not given the
 //!   assignment. It also adds non-student rows below the header.
 
-use super::columns::{self, Column, TOTAL};
+use super::columns::{self, Column, ColumnAssignment, TOTAL};
 use super::matching::{Matches, match_people};
 use super::table::Table;
 use crate::delivery::text::sanitize;
@@ -66,8 +66,10 @@ const CANVAS_IGNORED_TITLES: [&str; 9] = [
 ];
 /// Canvas cell values that must not be overwritten.
 const CANVAS_LOCKED_CELLS: [&str; 2] = ["EX", "N/A"];
-/// Headers that Canvas requires: the student ID, and the last column of personal data.
-const CANVAS_REQUIRED_TITLES: [&str; 2] = ["ID", "Section"];
+/// The title of the last column of personal data in a Canvas gradebook.
+const CANVAS_LAST_PERSONAL_TITLE: &str = "Section";
+/// The titles that Canvas requires.
+const CANVAS_REQUIRED_TITLES: [&str; 2] = ["ID", CANVAS_LAST_PERSONAL_TITLE];
 /// Suffixes of Moodle columns that contain no points. Moodle can export a grade in three formats.
 const MOODLE_OTHER_FORMATS: [&str; 3] = ["(feedback)", "(percentage)", "(letter)"];
 /// Moodle rejects higher grades unless its setting `unlimitedgrades` is on.
@@ -106,7 +108,7 @@ pub fn fill(
 
     let Matches { rows_by_person, by_name, unmatched } =
         match_people(&Index::new(&sheet.people), &gradebook.rows);
-    for (column, part) in &assignments {
+    for ColumnAssignment { column, part } in &assignments {
         notes.extend(sheet.fill_column(*column, part, &rows_by_person, missing_is_zero));
     }
 
@@ -269,7 +271,7 @@ fn is_title_row(table: &Table, row: usize, platform: Platform) -> bool {
     let cells = table.row(row);
     match platform {
         Platform::Canvas => {
-            CANVAS_REQUIRED_TITLES.iter().all(|mark| cells.iter().any(|cell| cell == mark))
+            CANVAS_REQUIRED_TITLES.iter().all(|title| cells.iter().any(|cell| cell == title))
         }
         // The titles are localized, but every row below them has an email address in the same
         // column.
@@ -293,7 +295,7 @@ fn email_column(table: &Table, header_row: usize) -> Option<usize> {
 fn grade_columns(table: &Table, header_row: usize, platform: Platform) -> Vec<(usize, String)> {
     let headers = table.row(header_row);
     let last_personal_column = match platform {
-        Platform::Canvas => headers.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
+        Platform::Canvas => headers.iter().position(|title| title == CANVAS_LAST_PERSONAL_TITLE),
         // Each site chooses which personal data it exports, and in which order.
         Platform::Moodle => None,
     };

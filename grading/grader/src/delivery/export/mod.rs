@@ -67,6 +67,7 @@ fn export_submission(
 
     let row = platforms::for_student(row, &seeds::published(&store)?);
     let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
+    // Remind CodeGrade's users to redirect standard output (descriptor 1).
     if format == Format::Codegrade && fd_target(1) != fd_target(3) {
         note!(
             "CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom \

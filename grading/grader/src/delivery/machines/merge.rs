@@ -21,7 +21,7 @@ use crate::grades::summary;
 use crate::grades::summary::report;
 use crate::people::Adjustments;
 use crate::runner::kit::Kit;
-use crate::runner::seeds;
+use crate::runner::seeds::{self, ImportOutcome};
 use labs::error::CliError;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,8 +134,8 @@ fn copy_results(graded: &Graded<'_>, out: &Store) -> Result<(), CliError> {
 fn copy_seeds(folders: &[Store], secret_seeds: &Value, out: &Store) -> Result<(), CliError> {
     let mut paths = folders.iter().map(|folder| folder.path.join(seeds::FILE));
     let Some(path) = paths.find(|path| path.is_file()) else { return Ok(()) };
-    let has_other_seeds = seeds::import(out, &path)?;
-    if has_other_seeds {
+    let outcome = seeds::import(out, &path)?;
+    if outcome == ImportOutcome::Conflict {
         out.write_json(&out.path.join(seeds::FILE), secret_seeds)?;
     }
     Ok(())
@@ -169,8 +169,8 @@ fn copy_staff_records(folders: &[Store], out: &Store) -> Result<(), CliError> {
 
 /// Fails if any machine saw a submission for which there are no results.
 fn check_complete(folders: &[Store], results: &ResultsById<'_>) -> Result<(), CliError> {
-    // Group the missing IDs by the shard that should have graded them, as (number, total).
-    let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
+    // Group the missing IDs by the shard that should have graded them.
+    let mut missing: BTreeMap<Shard, BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
         let Some(ShardRecord { shard, submissions }) =
             folder.read_json::<ShardRecord>(SHARD_FILE)?
@@ -179,12 +179,12 @@ fn check_complete(folders: &[Store], results: &ResultsById<'_>) -> Result<(), Cl
         };
         for id in submissions.into_iter().filter(|id| !results.contains_key(id)) {
             let shard = Shard::for_submission(&id, shard.total);
-            missing.entry((shard.number, shard.total)).or_default().insert(id);
+            missing.entry(shard).or_default().insert(id);
         }
     }
 
     // Report the first machine whose submissions are missing.
-    let Some(((number, total), ids)) = missing.iter().next() else { return Ok(()) };
+    let Some((Shard { number, total }, ids)) = missing.first_key_value() else { return Ok(()) };
     let examples: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
     let more_suffix = if ids.len() > examples.len() {
         format!(" and {} more", ids.len() - examples.len())

@@ -14,7 +14,7 @@ use crate::grades::member::SHARD_FILE;
 use crate::grades::store::Store;
 use crate::intake::Submission;
 use crate::runner::kit::Kit;
-use crate::runner::seeds::{self, SeedsByPart};
+use crate::runner::seeds::{self, ImportOutcome, SeedsByPart};
 use anyhow::Context;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,8 @@ pub fn import_seeds(
         }
         return Ok(());
     };
-    if seeds::import(store, shared_path)? {
+    let outcome = seeds::import(store, shared_path)?;
+    if outcome == ImportOutcome::Conflict {
         return Err(CliError::usage(format!(
             "the secret seeds in {} differ from those in {}. Choose a new grades folder with --out",
             local_path.display(),
@@ -67,12 +68,14 @@ pub fn check_seeds(
     store: &Store,
     is_final: bool,
 ) -> Result<(), CliError> {
+    // Import into a temporary copy of the folder's seeds.
     let temp_dir = tempfile::tempdir().context("cannot create a temporary folder")?;
     let local_path = store.path.join(seeds::FILE);
     let destination = Store { path: temp_dir.path().to_owned() };
     if local_path.is_file() {
         std::fs::copy(&local_path, temp_dir.path().join(seeds::FILE))
             .with_context(|| format!("cannot read {}", local_path.display()))?;
+        // Fail if the file is damaged.
         seeds::published(&destination)?;
     }
     import_seeds(arguments, &destination, is_final)

@@ -39,15 +39,16 @@ pub enum Format {
 /// `published`.
 pub fn for_student(row: &Row, published: &[String]) -> Row {
     let mut row = row.clone();
-    for (part, result) in &mut row.student.parts {
-        if result.conditions.seeds.secret && !published.contains(part) {
-            for result in &mut result.results {
-                result.seed = None;
-                result.report = None;
-                result.cause = None;
-                if result.reason.is_some() {
-                    result.reason = Some(UNPUBLISHED_REASON.to_owned());
-                }
+    for (name, part) in &mut row.student.parts {
+        if !part.conditions.seeds.secret || published.contains(name) {
+            continue;
+        }
+        for result in &mut part.results {
+            result.seed = None;
+            result.report = None;
+            result.cause = None;
+            if result.reason.is_some() {
+                result.reason = Some(UNPUBLISHED_REASON.to_owned());
             }
         }
     }
@@ -70,8 +71,8 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
     }
 }
 
-/// Explains late penalties and adjustments to the student. A penalty's size could reveal the
-/// results of hidden tests.
+/// Explains late penalties and adjustments to the student. If there are hidden tests, the size of
+/// each penalty is left out, because it could reveal their results.
 fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
     let mut visible_row = row.clone();
     if !hidden.is_empty() {
@@ -90,20 +91,27 @@ struct Correction {
 
 /// Returns the lines that make the tests' scores add up to the total.
 fn corrections(row: &Row, hidden: &BTreeSet<String>) -> Vec<Correction> {
-    // A part's score differs from the sum of its tests if it is capped, or would be negative.
+    // Correct each part whose score differs from the sum of its tests, because it is capped or
+    // would be negative.
     let mut corrections = Vec::new();
     for (name, part) in &row.student.parts {
-        let total = part.scored(name).points();
-        let points = round(total.points - part.results.iter().map(TestResult::score).sum::<f64>());
+        // A part with ungraded tests has no final score yet.
+        let score = part.scored(name).points();
+        if score.ungraded != 0.0 {
+            continue;
+        }
+
+        let test_sum: f64 = part.results.iter().map(TestResult::score).sum();
+        let points = round(score.points - test_sum);
         let reason = if points < 0.0 { "cap for data loss" } else { "no score below 0" };
         let is_hidden = part.results.iter().any(|result| hidden.contains(&result.test));
-        if total.ungraded == 0.0 {
-            corrections.push(Correction { name: format!("{name}: {reason}"), points, is_hidden });
-        }
+        corrections.push(Correction { name: format!("{name}: {reason}"), points, is_hidden });
     }
+
+    // The row's total includes penalties and adjustments, and the student's does not.
     corrections.push(Correction {
         name: "Late penalties and adjustments".to_owned(),
-        points: round(row.total().points - round(row.student.points("").points)),
+        points: round(row.total().points - round(row.student.total().points)),
         is_hidden: !hidden.is_empty(),
     });
     corrections.retain(|correction| correction.points != 0.0);

@@ -113,16 +113,17 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     let mut parts: BTreeMap<&String, Points> =
         row.student.parts.keys().map(|part| (part, row.points(part))).collect();
 
-    // Make the parts add up to each lab's points, and then to the total, whose name is empty.
-    for scope in labs([&row.student]).into_iter().chain([""]) {
-        let mut parts_in_scope = Vec::new();
+    // Make the parts add up to each lab's points, and then to the total.
+    for lab in labs([&row.student]) {
+        let mut lab_parts = Vec::new();
         for (part, points) in parts.iter_mut().rev() {
-            if part.starts_with(scope) {
-                parts_in_scope.push(points);
+            if part.starts_with(lab) {
+                lab_parts.push(points);
             }
         }
-        spread_difference(row.points(scope).points, parts_in_scope);
+        spread_difference(row.points(lab).points, lab_parts);
     }
+    spread_difference(row.total().points, parts.values_mut().rev().collect());
 
     let graded = parts.into_iter().filter(|(_, part)| part.ungraded == 0.0);
     graded.map(|(name, part)| (name, round(part.points))).collect()
@@ -136,9 +137,9 @@ fn spread_difference(total: f64, mut parts: Vec<&mut Points>) {
     // can without leaving the range from zero to its maximum.
     parts.sort_by_key(|part| part.ungraded > 0.0);
     for part in &mut parts {
-        let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
-        part.points += share;
-        rest -= share;
+        let change = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
+        part.points += change;
+        rest -= change;
     }
 
     // The first part takes whatever is left.
@@ -185,16 +186,16 @@ pub(super) fn classroom50(
         let mut left_in_part = row.student.points(name).points.ceil();
         for result in &part.results {
             let earned = result.score().max(0.0);
-            let share = earned.min(left_in_part).min(left_in_total);
-            left_in_part -= share;
-            left_in_total -= share;
+            let awarded = earned.min(left_in_part).min(left_in_total);
+            left_in_part -= awarded;
+            left_in_total -= awarded;
             let note =
-                if share < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
+                if awarded < earned { " (lowered by a deduction, cap or penalty)" } else { "" };
             tests.push(json!({
                 "test-name": VisibleTest::new(result, hidden).name + note,
                 "passed": result.status == Status::Passed,
                 "max-score": to_whole_points(result.worth)?,
-                "score": to_whole_points(share)?,
+                "score": to_whole_points(awarded)?,
             }));
         }
     }

@@ -33,7 +33,9 @@ pub(super) const TOOLS: &[&str] = &["/usr", "/bin", "/etc/alternatives"];
 pub(super) const DEVICES: &[&str] = &["/dev/null", "/dev/urandom", "/dev/random"];
 
 /// Isolates this process and executes the program. Returns only if that fails.
-pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
+pub(super) fn apply(plan: &Plan, command_line: &[OsString]) -> anyhow::Result<ExitCode> {
+    let (program, arguments) = command_line.split_first().context("no program was given")?;
+
     // Enter the program's root and working directory.
     if let Some(root) = &plan.root {
         std::os::unix::fs::chroot(root)
@@ -45,10 +47,10 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
 
     // Check the program now. Once `STARTED_MARKER` is printed, the watcher would take a failure to
     // start the program for a failure of the program itself.
-    let file = std::fs::metadata(&program[0])
-        .with_context(|| format!("cannot find {}", program[0].display()))?;
+    let file =
+        std::fs::metadata(program).with_context(|| format!("cannot find {}", program.display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {
-        bail!("{} is not an executable file", program[0].display());
+        bail!("{} is not an executable file", program.display());
     }
 
     // Give up what the program must not have. Switching the user drops the capabilities too.
@@ -58,14 +60,14 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
             drop_capabilities()?;
         }
         if plan.level != Level::Chroot {
-            restrict_files(plan, Path::new(&program[0]))?;
+            restrict_files(plan, Path::new(program))?;
         }
         seccomp::restrict()?;
     }
 
     // Tell the watcher that the isolation is in place, and become the program.
-    let mut command = Command::new(&program[0]);
-    command.args(&program[1..]);
+    let mut command = Command::new(program);
+    command.args(arguments);
     if let Some(user) = plan.user {
         // This also drops root's supplementary groups: the standard library clears the list.
         command.uid(user).gid(user);
@@ -76,7 +78,7 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
         .and_then(|()| output.flush())
         .context("cannot write to the output")?;
     let error = command.exec();
-    bail!("cannot start {}: {error}", program[0].display())
+    bail!("cannot start {}: {error}", program.display())
 }
 
 fn set_rlimits(plan: &Plan) -> anyhow::Result<()> {

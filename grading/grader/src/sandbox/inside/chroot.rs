@@ -128,7 +128,8 @@ fn copy(from: &Path, destination: &Path) -> io::Result<()> {
     }
     create_parents(destination)?;
     if !from.is_dir() {
-        // Python ignores its compiled library if the times of the sources have changed.
+        // Keep the modification time, because Python ignores its compiled library if the times of
+        // the sources have changed.
         fs::copy(from, destination)?;
         return fs::File::open(destination)?.set_modified(from.metadata()?.modified()?);
     }

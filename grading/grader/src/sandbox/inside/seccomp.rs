@@ -86,27 +86,49 @@ const FORBIDDEN_SYSCALLS: &[libc::c_long] = &[
 /// Mask that extracts the socket type from an argument that also carries flags.
 const SOCKET_TYPE_MASK: u64 = 0xf;
 
-/// Calls that are forbidden for certain arguments: the call, the argument's index, and the
-/// condition.
-fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
+/// Forbids a system call if one of its arguments satisfies a condition.
+struct ConditionalRule {
+    call: libc::c_long,
+    /// The index of the argument that is compared with `value`.
+    argument: u8,
+    operator: Operator,
+    value: u64,
+}
+
+fn deny_if(call: libc::c_long, argument: u8, operator: Operator, value: u64) -> ConditionalRule {
+    ConditionalRule { call, argument, operator, value }
+}
+
+/// Returns the calls that are forbidden for certain arguments.
+fn conditional_rules() -> Vec<ConditionalRule> {
     let to_u64 = |value: i32| u64::from(value.unsigned_abs());
     let mut calls = vec![
         // Only connected Unix stream sockets are allowed. A datagram socket could send to any
         // receiver.
-        (libc::SYS_socket, 0, Operator::Ne, to_u64(libc::AF_UNIX)),
-        (libc::SYS_socket, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
-        (libc::SYS_socketpair, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
+        deny_if(libc::SYS_socket, 0, Operator::Ne, to_u64(libc::AF_UNIX)),
+        deny_if(
+            libc::SYS_socket,
+            1,
+            Operator::MaskedEq(SOCKET_TYPE_MASK),
+            to_u64(libc::SOCK_DGRAM),
+        ),
+        deny_if(
+            libc::SYS_socketpair,
+            1,
+            Operator::MaskedEq(SOCKET_TYPE_MASK),
+            to_u64(libc::SOCK_DGRAM),
+        ),
         // The watcher's guard process blocks every signal except the two that cannot be blocked.
-        (libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGKILL)),
-        (libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGSTOP)),
+        deny_if(libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGKILL)),
+        deny_if(libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGSTOP)),
         // Signal-driven I/O, which would let a program make the kernel signal an arbitrary process.
-        (libc::SYS_fcntl, 1, Operator::Eq, to_u64(libc::F_SETOWN)),
-        (libc::SYS_fcntl, 1, Operator::Eq, F_SETOWN_EX),
+        deny_if(libc::SYS_fcntl, 1, Operator::Eq, to_u64(libc::F_SETOWN)),
+        deny_if(libc::SYS_fcntl, 1, Operator::Eq, F_SETOWN_EX),
         // Injecting keystrokes into a terminal.
-        (libc::SYS_ioctl, 1, Operator::Eq, TIOCSTI),
-        (libc::SYS_ioctl, 1, Operator::Eq, TIOCLINUX),
+        deny_if(libc::SYS_ioctl, 1, Operator::Eq, TIOCSTI),
+        deny_if(libc::SYS_ioctl, 1, Operator::Eq, TIOCLINUX),
         // Other processes' resource limits.
-        (libc::SYS_prlimit64, 0, Operator::Ne, 0),
+        deny_if(libc::SYS_prlimit64, 0, Operator::Ne, 0),
     ];
     let namespaces = [
         libc::CLONE_NEWUSER,
@@ -117,7 +139,7 @@ fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
         libc::CLONE_NEWUTS,
     ];
     calls.extend(namespaces.map(|namespace| {
-        (libc::SYS_clone, 0, Operator::MaskedEq(to_u64(namespace)), to_u64(namespace))
+        deny_if(libc::SYS_clone, 0, Operator::MaskedEq(to_u64(namespace)), to_u64(namespace))
     }));
     calls
 }
@@ -128,10 +150,11 @@ const TIOCLINUX: u64 = 0x541c;
 
 /// Installs the filters for this process and all its descendants.
 pub(super) fn restrict() -> anyhow::Result<()> {
+    // A call with an empty list of rules is always denied.
     let mut denied: BTreeMap<i64, Vec<SeccompRule>> =
         FORBIDDEN_SYSCALLS.iter().map(|call| (*call, Vec::new())).collect();
-    for (call, index, operator, value) in conditional_rules() {
-        let condition = SeccompCondition::new(index, Length::Dword, operator, value)
+    for ConditionalRule { call, argument, operator, value } in conditional_rules() {
+        let condition = SeccompCondition::new(argument, Length::Dword, operator, value)
             .and_then(|condition| SeccompRule::new(vec![condition]));
         denied.entry(call).or_default().push(condition?);
     }
@@ -153,8 +176,9 @@ fn block_x32_calls() -> anyhow::Result<()> {
     let instruction = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
     let deny = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
     let program = [
-        // The system call number is the first field of the filter's input.
+        // Load the system call number, which is the first field of the filter's input.
         instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
+        // If the x32 bit is clear, skip the next instruction.
         instruction(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0, 1, X32_BIT),
         instruction(libc::BPF_RET | libc::BPF_K, 0, 0, deny),
         instruction(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),

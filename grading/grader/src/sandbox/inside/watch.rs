@@ -45,7 +45,9 @@ enum StopReason {
 
 /// Starts the program, and returns when all of its processes have exited.
 pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
-    plan.grader.get_or_insert_with(parent_id);
+    if plan.grader.is_none() {
+        plan.grader = Some(parent_id());
+    }
 
     // Run student code as a separate user if possible. Otherwise, the user's other processes may
     // count towards the program's limit, and need an allowance.
@@ -94,7 +96,7 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
     let _ = guard.wait();
     drop(chown_guard);
     if let (Purpose::Run, Ok(outcome @ Outcome::Exceeded(_))) = (plan.purpose, &outcome) {
-        // For callers that do not know the exit codes. The pipe may be closed.
+        // Name the limit, for callers that do not know the exit codes. The pipe may be closed.
         let _ = writeln!(std::io::stderr(), "the sandbox stopped the program: {outcome}");
     }
     outcome.map(exit_code)
